@@ -92,7 +92,7 @@ static int only_holder(const struct news *news)
 static bool sees_database(const struct host *h, uint64_t system_id)
 {
 	for (size_t i = 0; i < h->view.n; i++)
-		if (h->offered[i].system_id == system_id)
+		if (system_id && h->offered[i].system_id == system_id)
 			return true;
 	return false;
 }
@@ -211,7 +211,7 @@ void promises_power_cut(struct world *w, int node)
 		return;
 	if (w->now <= own->noticed_at + STORED_AFTER || h->paused)
 		own->noticed_at = 0;
-	own->served_in = 0;
+	own->served_id = 0;
 	own->doubted = true;
 }
 
@@ -304,7 +304,8 @@ static void note_served(struct world *w, int server)
 	if (!shown || only_holder(&h->news) != server || !w->promises->nodes[server].informed)
 		return;
 	if (own->served_in == h->news.turn[server] &&
-		!excuse(w, LIMIT_NO_COPY, h->view.waited && !sees_database(h, own->served_id)))
+		!excuse(w, LIMIT_NO_COPY,
+			own->served_id && h->view.waited && !sees_database(h, own->served_id)))
 		return;
 	own->served_id = shown;
 	own->served_in = h->news.turn[server];
@@ -327,7 +328,10 @@ void promises_resigned(struct world *w, int server)
 	if (!may_bar(w, server, server))
 		promises_break(
 			w, server, "4: a holder is barred although it has the same database");
-	h->news.barred_in[server] = h->news.turn[server];
+	/* Any other server of that turn has given way before. */
+	EACH_SERVER (s)
+		if (holds(&h->news, s))
+			h->news.barred_in[s] = h->news.turn[s];
 	news_add(&w->promises->all, &h->news);
 	w->promises->servers[server].doubted = true;
 }
@@ -343,6 +347,9 @@ void promises_before_step(struct world *w, int server)
 	if (w->mode == MODE_ANY || h->watch.last.answer != ANSWER_PASSES)
 		return;
 	note_served(w, server);
+	/* A node that has missed a move takes its own server for the holder, and so has nobody to wait for. */
+	own->met_holder |=
+		excuse(w, LIMIT_NOT_HEARD, h->uses == server && !holds(&w->promises->all, server));
 	if (own->seen_socket != own->socket &&
 		(sees_a_holder(w, server, false) ||
 			(w->mode == MODE_BUILT_IN && last_turn(&h->news) &&
@@ -447,7 +454,7 @@ static void check_never_back(struct world *w, int server)
 	if (w->mode == MODE_BUILT_IN && own->seen_socket != own->socket && last_turn(news) &&
 		!news->turn[server])
 		promises_break(w, server, "1: a server takes the name although nobody promoted it");
-	if (awaits_database(w, server) && own->served_in == last_turn(news) &&
+	if (awaits_database(w, server) && own->served_id && own->served_in == last_turn(news) &&
 		own->stood_by_in < own->served_in &&
 		w->hosts[server].result.system_id != own->served_id)
 		promises_break(w, server, "1: a server takes the name back with another database");

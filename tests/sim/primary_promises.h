@@ -43,7 +43,7 @@ struct history {
 	uint64_t socket; /* of the last check */
 	uint64_t standby_socket,
 		seen_socket; /* with which it was a standby, and its node had the time to see that */
-	/* The database that the server served in its turn `served_in`. */
+	/* The database that the server served in its turn `served_in`; 0 if a power cut may have undone that. */
 	uint64_t served_id;
 	int served_in;
 	bool swapped;                       /* The server has had more than one database. */
