@@ -198,10 +198,12 @@ static struct ip_addr adopt(struct balancer *b, const struct ip_addr *address)
 	return addresses_has(b->addresses, address) ? *address : (struct ip_addr){0};
 }
 
-/* What HAProxy has run until now. */
+/* What HAProxy has run until now. During a reload, those files are in the folder `old` (haproxy/haproxy.c). */
 static void load_instances(struct balancer *b)
 {
-	AUTO_FREE char *folder = xasprintf("%s/config", b->settings.folder);
+	AUTO_FREE char *old = xasprintf("%s/old", b->settings.folder);
+	AUTO_FREE char *config = xasprintf("%s/config", b->settings.folder);
+	const char *folder = access(old, F_OK) == 0 ? old : config;
 	DIR *dir = opendir(folder);
 	struct dirent *e;
 

@@ -425,13 +425,14 @@ static void change_haproxy(struct job *j)
 	prepare_certificates(j);
 	apply(j, false);
 	retry_after_reload(j);
-	if (j->report.outcome == HAPROXY_FAILED)
+	/* A second try would only repeat a late reload, and lose its result. */
+	if (j->report.outcome == HAPROXY_FAILED && !j->report.late)
 		apply(j, true);
 	if (j->report.refused)
 		find_culprits(j);
 	if (j->settings.certificates && j->report.runs)
-		j->answers_challenges = certificates_follow(
-			&j->settings, j->news.challenges, j->report.outcome == HAPROXY_WAITS);
+		j->answers_challenges = certificates_follow(&j->settings, j->news.challenges,
+			j->report.outcome == HAPROXY_WAITS || j->report.late);
 	for (size_t i = 0; i < j->n; i++) {
 		struct instance *instance = &j->instances[i];
 

@@ -25,13 +25,13 @@ def reloads(folder):
     return next(int(line.split()[2]) for line in answer.splitlines() if " master " in line)
 
 
-def start_haproxy(node, folder):
+def start_haproxy(node, folder, under=()):
     """As the package's unit does it, with a second try: HAProxy ends if vipd replaces the configuration while it reads it."""
     wait_until((folder / "config" / "global.cfg").exists, f"vipd on {node.name} has written HAProxy's configuration")
 
     def start():
         haproxy = node.spawn(f"haproxy-{node.name}", [
-            "haproxy", "-W", "-S", f"{folder}/master.sock,mode,600", "-f", folder / "config"])
+            *under, "haproxy", "-W", "-S", f"{folder}/master.sock,mode,600", "-f", folder / "config"])
         haproxy.wait_listening(folder / "haproxy.sock")
         return haproxy
     try:

@@ -58,6 +58,8 @@ struct haproxy_report {
 	size_t n_commands; /* through the runtime socket */
 	char *error;       /* of HAPROXY_FAILED: what HAProxy or the system says */
 	bool refused;      /* of HAPROXY_FAILED: HAProxy has something against the configuration */
+	/* HAPROXY_FAILED comes from a reload that took longer than vipd waits. Unless `refused` is set, it may still succeed. */
+	bool late;
 	char *put_off; /* services of applications whose reload has to wait (reloads.h), one a line; NULL: none has to */
 	struct slots *had; /* its servers before; NULL: it does not run */
 };
