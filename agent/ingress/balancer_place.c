@@ -73,6 +73,7 @@ static struct candidate describe_self(
 		.drained = balancer_is_drained(b),
 		.leaving = cluster_is_leaving(b->cluster),
 		.ready = balancer_is_ready(b),
+		.all_down = i && i->faults.all_down && !i->has_raw_server,
 		.holds_address = addresses_has(b->addresses, &p->address),
 		.clients_since_ms = i ? balancer_clients_since(b, i) : 0};
 }
@@ -98,7 +99,8 @@ static void log_hindrance(
 {
 	AUTO_FREE char *why = NULL;
 
-	if (before->is_offline != i->holder.is_offline || before->restraint != i->holder.restraint)
+	if (holder_ranks_offline(before) != holder_ranks_offline(&i->holder) ||
+		before->restraint != i->holder.restraint)
 		why = balancer_hindrance(b, i);
 	if (why)
 		log_warning("ingress: pool %s: this node leaves the address to others: %s", i->name,
@@ -117,7 +119,8 @@ static struct placement decide(const struct round *round, struct instance *i, co
 		.sight = sight_of(b),
 		.isolation = isolation_of(round, i, p),
 		.pause = MIN(HEALTH_PAUSE, liveness_dead_confirm(in.liveness)),
-		.in_force = i && i->text && !i->leave_at};
+		.in_force = i && i->text && !i->leave_at,
+		.has_unreached = i && i->faults.unreached};
 	AUTO_FREE struct candidate *list = candidates_list(&in, p, &view.n);
 	struct holder_memory before;
 	struct placement place;

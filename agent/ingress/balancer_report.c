@@ -69,6 +69,9 @@ char *balancer_hindrance(const struct balancer *b, const struct instance *i)
 	if (i->holder.restraint == RESTRAINT_STRANDED)
 		return xstrdup("it reaches at most half of the cluster, and no server of the pool; "
 			       "repair its network, or start a server that it reaches");
+	if (i->holder.is_walled_off)
+		return xstrdup("its HAProxy has reached no server while another node's did; check "
+			       "the firewalls");
 	return NULL;
 }
 

@@ -84,7 +84,7 @@ static const char *error_of(const struct instance *i, enum proxy_state proxy)
 		return INSTANCE_HANGS;
 	if (i->error || proxy >= PROXY_ENDED)
 		return str_or(i->error, INSTANCE_ABSENT);
-	return i->text && i->holder.is_offline ? INSTANCE_OFFLINE : NULL;
+	return i->text && holder_ranks_offline(&i->holder) ? INSTANCE_OFFLINE : NULL;
 }
 
 /* Returns how well this node serves the pool. If another program has a port that the pool's next version needs, that
@@ -97,7 +97,7 @@ enum serving instance_serving(const struct instance *i, enum proxy_state proxy)
 		.in_force = i->text && !i->leave_at,
 		.at_address = ip_addr_equal(&i->served.address, &i->address),
 		.has_error = error_of(i, proxy),
-		.is_offline = i->holder.is_offline,
+		.is_offline = holder_ranks_offline(&i->holder),
 		.lacks_port = i->served.lacks_port && i->next && i->error,
 		.lacks_primary_port = i->served.lacks_primary_port});
 }
@@ -108,7 +108,7 @@ struct pool_report instance_report(const struct instance *i, enum proxy_state pr
 		.has_next = i->next != NULL,
 		.next = i->next_version,
 		.error = error_of(i, proxy),
-		.offline = i->holder.is_offline,
+		.offline = holder_ranks_offline(&i->holder),
 		.copies = i->copies,
 		.faults = i->faults,
 		.sites = i->sites,

@@ -10,6 +10,8 @@
 /* The time allowed for HAProxy's health checks to notice a fault, and for another node to take over the public IP
  * address. */
 #define RECOVERY (20 * SECOND)
+/* A node that was walled off has its rank again once HAProxy has had a server for this time. */
+#define SERVER_LASTS (15 * SECOND)
 
 /* Returns how fit a host really is to hold the pool's address, as an enum true_rank; lower is better. HAProxy counts
  * as hanging once it has not answered for `hangs_after`. */
@@ -197,13 +199,33 @@ static void note_networks(struct promises *p, const struct world *w, const struc
 		own->useless_at = w->now;
 }
 
+static void note_wall(struct promises *p, const struct world *w, const struct host *h)
+{
+	__typeof__(p->of[0]) *own = &p->of[h - w->hosts];
+	bool lasts = w->now < own->walled_until && (h->all_down || !host_runs_vipd(h));
+
+	if (lasts || h->vipd.has_unreached)
+		own->walled_until = w->now + SERVER_LASTS;
+	if (w->now < own->walled_until)
+		own->useless_at = p->wide_fault_at = w->now;
+}
+
+/* Returns whether a wall at this host may still make visitors fail. In a pool for one node, no other node has servers. */
+static bool is_excused_by_wall(
+	const struct promises *p, const struct world *w, const struct host *h)
+{
+	if (host_has(h, FAULT_WALL))
+		return w->count == 1 || w->now < w->changed + UNREACHED + RECOVERY;
+	return w->now < p->of[h - w->hosts].walled_until + RECOVERY;
+}
+
 static bool serves_visitors(const struct world *w, const struct host *h)
 {
 	return world_has_address(w, h) && (!w->floats || w->target == h) && host_is_online(h) &&
 	       world_reaches_server(w, h) && !host_has(h, FAULT_OUTDATED);
 }
 
-static const char *check_visitors(const struct world *w)
+static const char *check_visitors(const struct promises *p, const struct world *w)
 {
 	bool is_possible = false, is_served = false;
 	size_t n_faults = 0;
@@ -211,7 +233,7 @@ static const char *check_visitors(const struct world *w)
 	if (w->now < w->changed + RECOVERY)
 		return NULL;
 	EACH_NODE (h, w) {
-		if (count_faults(h, 0, N_PLAIN_FAULTS) ||
+		if (count_faults(h, 0, N_PLAIN_FAULTS) || is_excused_by_wall(p, w, h) ||
 			(!w->floats && host_has(h, FAULT_OUTDATED)))
 			return NULL;
 		n_faults += count_faults(h, 0, N_FAULTS);
@@ -263,9 +285,10 @@ static const char *check_wide(struct promises *p, const struct world *w)
 
 	EACH_NODE (h, w) {
 		note_networks(p, w, h);
+		note_wall(p, w, h);
 		broken = broken ?: check_call(p, w, h);
 	}
-	return broken ?: check_visitors(w) ?: check_return(p, w);
+	return broken ?: check_visitors(p, w) ?: check_return(p, w);
 }
 
 const char *promises_check(struct promises *p, const struct world *w)

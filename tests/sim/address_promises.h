@@ -16,6 +16,7 @@ struct promises {
 		nsec_t had_address_at;
 		nsec_t proxy_answered_at;
 		nsec_t offline_at;
+		nsec_t walled_until; /* The node may rank as walled off until this time. */
 		nsec_t online_at; /* when its gateway had last answered for long enough to be noticed */
 		nsec_t joined_at; /* when its overlay last had another public node */
 		nsec_t useless_at; /* when it had last been offline, or stranded, for the pause time */

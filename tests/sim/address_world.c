@@ -18,7 +18,8 @@
 static const char *const fault_names[N_FAULTS] = {"power cut", "goodbye", "pause", "queue", "split",
 	"drain", "stop of vipd", "freeze of vipd", "end of HAProxy", "hang of HAProxy",
 	"taken port", "taken port of a primary", "no carrier", "dead public switch port",
-	"dead gateway", "dead private network", "blocked overlay", "boot after months"};
+	"dead gateway", "dead private network", "blocked overlay", "boot after months",
+	"wall before the servers"};
 
 static void trace(const struct world *w, const struct host *h, const char *what, const char *more)
 {
@@ -192,6 +193,8 @@ static void watch_peers(struct world *w, struct host *h)
 
 bool world_reaches_server(const struct world *w, const struct host *h)
 {
+	if (host_has(h, FAULT_WALL))
+		return false;
 	if (h->has_server || host_has(h, FAULT_PRIVATE))
 		return h->has_server;
 	EACH_NODE (other, w)
@@ -199,6 +202,30 @@ bool world_reaches_server(const struct world *w, const struct host *h)
 			!host_has(other, FAULT_PRIVATE))
 			return true;
 	return w->has_private_server && !host_has(h, FAULT_SPLIT);
+}
+
+/* Models HAProxy's health checks. In a pool that has just started, all servers count as working. */
+static void check_servers(const struct world *w, struct host *h)
+{
+	bool reaches = world_reaches_server(w, h);
+
+	if (reaches)
+		h->reached_server_at = w->now;
+	h->wrong_for = h->has_pool && h->all_down == reaches ? h->wrong_for + TICK : 0;
+	if (!h->has_pool || h->wrong_for >= h->checks_take)
+		h->all_down = h->has_pool && !reaches;
+}
+
+/* Only a wall starts the count, because after other faults vipd knows that the servers' hosts are lost. */
+static void watch_unreached(struct host *h)
+{
+	struct vipd *v = &h->vipd;
+	bool counts =
+		h->all_down && (host_has(h, FAULT_WALL) || (v->unreached_for && h->wrong_for));
+
+	v->unreached_for = counts ? v->unreached_for + TICK : 0;
+	v->has_news |= v->has_unreached != (v->unreached_for >= UNREACHED);
+	v->has_unreached = v->unreached_for >= UNREACHED;
 }
 
 static void watch_isolation(const struct world *w, struct host *h)
@@ -372,8 +399,8 @@ static void write_report(const struct world *w, struct host *h)
 		.has_address = true,
 		.in_force = h->has_pool && !v->leaves_at,
 		.at_address = h->has_pool,
-		.is_offline = v->memory.is_offline,
-		.has_error = v->failed_at || (h->has_pool && v->memory.is_offline) ||
+		.is_offline = holder_ranks_offline(&v->memory),
+		.has_error = v->failed_at || (h->has_pool && holder_ranks_offline(&v->memory)) ||
 			     v->proxy.state >= PROXY_HANGS || (h->has_pool && lacks_port(h)),
 		.lacks_port = host_has(h, FAULT_PORT_TAKEN),
 		.lacks_primary_port = host_has(h, FAULT_PRIMARY_PORT_TAKEN)};
@@ -385,12 +412,13 @@ static void write_report(const struct world *w, struct host *h)
 		.drained = host_has(h, FAULT_DRAIN),
 		.leaving = host_has(h, FAULT_GOODBYE),
 		.ready = v->sight == SIGHT_CLEAR && v->proxy.state != PROXY_LATE,
+		.all_down = h->all_down,
 		.holds_address = v->holds,
 		.clients_since_ms = v->since};
 
 	if (h->serial && c.serving == old->serving && c.tried_version == old->tried_version &&
 		c.drained == old->drained && c.leaving == old->leaving && c.ready == old->ready &&
-		c.holds_address == old->holds_address &&
+		c.holds_address == old->holds_address && c.all_down == old->all_down &&
 		c.clients_since_ms == old->clients_since_ms && c.uplink == old->uplink)
 		return;
 	h->report = c;
@@ -404,7 +432,8 @@ static void decide(const struct world *w, struct host *h)
 	struct candidate list[N_HOSTS] = {h->report};
 	struct pool_view view = {"web", w->count, .has_address = true, .floats = w->floats,
 		.sight = v->sight, .isolation = v->isolation, .pause = PAUSE_TIME,
-		.in_force = h->has_pool && !v->leaves_at, .n = 1, .list = list};
+		.in_force = h->has_pool && !v->leaves_at, .n = 1, .list = list,
+		.has_unreached = v->has_unreached};
 
 	for (size_t i = 0; i < N_HOSTS; i++)
 		if (v->peers[i].serial)
@@ -421,6 +450,7 @@ static void run_vipd(struct world *w, struct host *h)
 	watch_peers(w, h);
 	if (w->is_wide)
 		watch_isolation(w, h);
+	watch_unreached(h);
 	feel_pulse(w, h);
 	write_report(w, h);
 	if (h->vipd.has_news || w->now >= h->vipd.place.decide_again_at)
@@ -437,8 +467,8 @@ void world_tick(struct world *w)
 			if (host_has(h, f) && w->now >= h->ends[f])
 				end_fault(w, h, f);
 	EACH_NODE (h, w)
-		if (w->is_wide && world_reaches_server(w, h))
-			h->reached_server_at = w->now;
+		if (w->is_wide)
+			check_servers(w, h);
 	EACH_NODE (h, w)
 		if (host_runs_vipd(h))
 			run_vipd(w, h);

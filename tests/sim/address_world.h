@@ -17,6 +17,8 @@
 #define PAUSE_TIME (3 * SECOND)
 #define LEASE (8 * SECOND)
 #define SETTLE (3 * SECOND)
+/* vipd warns of a server to which HAProxy has got no connection for this time. */
+#define UNREACHED (20 * SECOND)
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): `h` is the name that it declares */
 #define EACH_NODE(h, w) \
@@ -43,6 +45,7 @@ enum fault {
 	FAULT_PRIVATE,
 	FAULT_OVERLAY,  /* a firewall blocks the overlay, but not the servers */
 	FAULT_OUTDATED, /* the host boots after months, and cannot join */
+	FAULT_WALL,     /* A firewall keeps HAProxy from all servers, and lets the overlay pass. */
 	N_FAULTS,
 };
 
@@ -64,6 +67,8 @@ struct vipd {
 	struct isolation isolation;
 	bool is_outdated;
 	bool is_asked;
+	bool has_unreached;
+	nsec_t unreached_for;
 	nsec_t call_at; /* when it runs address_command next */
 	struct holder_memory memory;
 	enum sight sight;
@@ -88,7 +93,10 @@ struct host {
 	bool has_server;
 	nsec_t reached_server_at;
 	nsec_t checks_take; /* until its HAProxy knows that the servers fail */
-	nsec_t called_at;   /* when it last ran address_command */
+	/* HAProxy takes all servers for down. That follows the truth once it has been wrong for `checks_take`. */
+	bool all_down;
+	nsec_t wrong_for;
+	nsec_t called_at; /* when it last ran address_command */
 	nsec_t lease_ends;
 	struct vipd vipd;
 	struct candidate report;

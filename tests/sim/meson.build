@@ -96,6 +96,8 @@ address_mistakes = get_option('b_sanitize') != 'none' or get_option('b_coverage'
   'a-stranded-holder-stays': ['!d->view->isolation.is_asked', 'true', '5'],
   'nobody-takes-it-back': ['m->let_go_at = d->now', 'm->let_go_at = 0', '5'],
   'lost-servers-do-not-count': ['d->view->floats && own->lacks_servers', 'false', '6'],
+  'a-wall-does-not-count': ['m->is_walled_off = true', 'm->is_walled_off = false', '5'],
+  'a-falling-wall-moves-it': ['has_lasted(d, m->other_server_since)', 'm->other_server_since', '4'],
   'months-do-not-count': ['v->floats && v->isolation.is_outdated', 'false', '6'],
 }
 foreach name, mistake : address_mistakes

@@ -87,7 +87,7 @@ static void wide_event(struct life *l)
 {
 	struct world *w = &l->world;
 	enum fault f = N_PLAIN_FAULTS + world_draw(w, N_FAULTS - N_PLAIN_FAULTS);
-	nsec_t duration = draw_time(w, 45 * SECOND);
+	nsec_t duration = draw_time(w, (f == FAULT_WALL ? 70 : 45) * SECOND);
 	struct host *victim = draw_host(w);
 	bool hits_all = f == FAULT_GATEWAY || (f != FAULT_OUTDATED && world_draw(w, 3) == 0);
 
@@ -98,7 +98,8 @@ static void wide_event(struct life *l)
 }
 
 /* Plays one network fault to its end. The fault must not move the public IP address to another node. It is a short
- * outage of one network, a restart of the router or the public switch, or a firewall that blocks the overlay. */
+ * outage of one network, a restart of the router or the public switch, or a firewall that blocks the overlay.
+ * It can also be a wall before the servers that is short, or is there for all nodes. */
 static void gentle_wide_event(struct life *l)
 {
 	static const struct {
@@ -107,18 +108,22 @@ static void gentle_wide_event(struct life *l)
 		nsec_t longest;
 	} events[] = {{FAULT_CARRIER, false, 2500 * MS}, {FAULT_PUBLIC, false, 2500 * MS},
 		{FAULT_PRIVATE, false, 2 * SECOND}, {FAULT_GATEWAY, true, 20 * SECOND},
-		{FAULT_CARRIER, true, 20 * SECOND}, {FAULT_OVERLAY, false, 20 * SECOND}};
+		{FAULT_CARRIER, true, 20 * SECOND}, {FAULT_WALL, false, 19 * SECOND},
+		{FAULT_WALL, true, 40 * SECOND}, {FAULT_OVERLAY, false, 20 * SECOND}};
 	struct world *w = &l->world;
 	/* Leave out FAULT_OVERLAY if the hosting provider routes the address (`floats`), because that fault would move
 	 * such an address. */
 	size_t i = world_draw(w, ARRAY_SIZE(events) - w->floats);
 	nsec_t duration = draw_time(w, events[i].longest);
 	struct host *victim = draw_host(w);
+	/* HAProxy's checks recover before and after a wall, or two short outages would add up to a long one. */
+	nsec_t gap = events[i].fault == FAULT_WALL ? 10 * SECOND : 0;
 
+	pass(l, gap);
 	EACH_NODE (h, w)
 		if (h == victim || events[i].hits_all)
 			world_begin_fault(w, h, events[i].fault, duration);
-	pass(l, duration + 4 * SECOND);
+	pass(l, duration + gap + 4 * SECOND);
 }
 
 static void any_event(struct life *l)

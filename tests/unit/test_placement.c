@@ -229,6 +229,89 @@ static void test_a_floating_address_stays_with_a_vipd_that_answers(void **state)
 	}
 }
 
+/* ---- a node that reaches no server ---- */
+
+struct wall {
+	struct candidate list[3];
+	struct pool_view view;
+	struct holder_memory memory;
+	nsec_t now;
+};
+
+/* Sets up a node that has long reached no server, beside one that has servers. */
+static void wall_init(struct wall *w)
+{
+	*w = (struct wall){{{1, .serving = SERVING_WHOLE, .ready = true, .all_down = true},
+				   {2, .serving = SERVING_WHOLE, .ready = true}, {3, .serving = SERVING_WHOLE, .ready = true}},
+		{"web", 2, .has_address = true, .in_force = true, .n = 2, .list = w->list, .has_unreached = true},
+		.now = NOW};
+}
+
+/* Lets time pass, and decides only at once and at the times that the rules name. */
+static bool is_walled_off_after(struct wall *w, unsigned int seconds)
+{
+	nsec_t at = w->now;
+
+	for (w->now += seconds * NSEC_PER_SEC; at <= w->now;)
+		at = pool_rules_decide(&w->view, &w->memory, at).decide_again_at;
+	return w->memory.is_walled_off;
+}
+
+/* After a reload, HAProxy takes all servers for working until it has checked them. */
+static void test_servers_count_only_once_they_have_lasted(void **state)
+{
+	struct wall w;
+
+	wall_init(&w);
+	assert_false(is_walled_off_after(&w, 14));
+	w.list[1].all_down = true;
+	assert_false(is_walled_off_after(&w, 60));
+	w.list[1].all_down = false;
+	assert_false(is_walled_off_after(&w, 14));
+	assert_true(is_walled_off_after(&w, 1));
+	w.list[0].all_down = w.view.has_unreached = false;
+	assert_true(is_walled_off_after(&w, 14));
+	w.list[0].all_down = true;
+	w.list[1].presence = PRESENCE_DOWN;
+	assert_true(is_walled_off_after(&w, 60));
+	w.list[0].all_down = false;
+	assert_true(is_walled_off_after(&w, 14));
+	assert_false(is_walled_off_after(&w, 1));
+}
+
+static void test_each_condition_of_a_wall_is_needed(void **state)
+{
+	for (int i = 0; i <= 8; i++) {
+		struct wall w;
+
+		wall_init(&w);
+		w.view.has_address = i != 1;
+		w.view.has_unreached = i != 2;
+		w.view.sight = i == 3 ? SIGHT_NONE : SIGHT_CLEAR;
+		w.list[0].all_down = i != 4;
+		w.list[1].ready = i != 5;
+		w.list[1].remote = i == 6;
+		w.list[1].presence = i == 7 ? PRESENCE_HOST_ONLY : PRESENCE_UP;
+		w.list[1].serving = i == 8 ? SERVING_NOT : SERVING_WHOLE;
+		assert_int_equal(is_walled_off_after(&w, 60), i == 0);
+	}
+}
+
+static void test_a_walled_off_node_keeps_the_pool_until_it_is_drained(void **state)
+{
+	struct wall w;
+
+	wall_init(&w);
+	w.view.n = 3;
+	assert_true(is_walled_off_after(&w, 15));
+	w.list[0].serving = SERVING_HANGS;
+	assert_true(pool_rules_decide(&w.view, &w.memory, w.now).runs_here);
+	w.list[0].drained = true;
+	assert_false(pool_rules_decide(&w.view, &w.memory, w.now).runs_here);
+	w.view.has_address = false;
+	assert_false(is_walled_off_after(&w, 0));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -241,6 +324,9 @@ int main(void)
 		cmocka_unit_test(test_a_floating_address_waits_for_the_pause_time_but_not_after_a_goodbye),
 		cmocka_unit_test(test_a_holder_that_was_replaced_is_not_waited_for),
 		cmocka_unit_test(test_a_floating_address_stays_with_a_vipd_that_answers),
+		cmocka_unit_test(test_servers_count_only_once_they_have_lasted),
+		cmocka_unit_test(test_each_condition_of_a_wall_is_needed),
+		cmocka_unit_test(test_a_walled_off_node_keeps_the_pool_until_it_is_drained),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -60,15 +60,18 @@ static bool has_good_successor(json_object *pool, json_object *holder)
 
 /*
  * Warns of each node that may take over the pool's floating address from `holder` although its HAProxy cannot reach
- * some servers. The choice of the successor ignores that, so any such node may get the address.
+ * some servers. A node that reaches no server at all ranks as offline, but still gets the address if no other is left.
  */
 static void warn_of_unreached_servers(
 	const struct options *o, json_object *pool, json_object *holder, const char *address)
 {
 	FOR_ITEMS (instance, get(pool, "instances")) {
-		const struct pool_faults faults = pool_report_read(instance).faults;
+		const struct pool_report said = pool_report_read(instance);
+		bool is_last_choice =
+			said.offline && instance != holder && !get_bool(instance, "silent");
 
-		if (may_succeed(instance, holder) && faults.unreached && faults.down)
+		if ((may_succeed(instance, holder) || is_last_choice) && said.faults.unreached &&
+			said.faults.down)
 			tell_lines("warning: the address %s may move to %s, whose HAProxy cannot "
 				   "connect to servers that it needs. vipctl status names them.",
 				address, host_name_of(o, get_text(instance, "address", "?")));

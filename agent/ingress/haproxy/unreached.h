@@ -2,8 +2,8 @@
 #pragma once
 /*
  * Finds the servers to which HAProxy gets no connection although vipd takes them for working, as behind a firewall.
- * HAProxy avoids such a server, so nobody misses it until the other servers are gone. The result is only reported,
- * and has no effect on the choice of backends. The module is pure.
+ * HAProxy avoids such a server, so nobody misses it until the other servers are gone. The result has no effect on
+ * the choice of backends, but can lower the node's rank for a pool's address (pool/rules.h). The module is pure.
  */
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/slots.h"

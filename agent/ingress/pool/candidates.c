@@ -39,6 +39,7 @@ static struct candidate describe(const struct liveness *l, const struct overlay_
 		.ready = (!report->has_ready || report->ready) &&
 			 report->incarnation >= node->incarnation,
 		.knows_no_ranks = !report->has_ready,
+		.all_down = said.faults.all_down,
 		.holds_address =
 			p->address.family && ip_addr_equal(&said.addresses[0].holds, &p->address),
 		.clients_since_ms = said.clients_since};

@@ -122,7 +122,8 @@ struct pool_report {
 	uint64_t next;
 	const char *error;
 	json_object *ports; /* The port of each frontend: {"FRONTEND": 80}. */
-	/* Visitors cannot reach the node at the pool's address. Such a node has the rank "hangs", which 0.6.0 knows. */
+	/* Visitors cannot reach the node at the pool's address, or it is walled off from the servers. Such a node has the
+	 * rank "hangs", which 0.6.0 knows. */
 	bool offline;
 	/* Which of the operator's certificate files the node can use (copies.h). Releases up to 0.7.0 do not send it. */
 	json_object *copies;

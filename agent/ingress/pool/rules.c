@@ -81,6 +81,11 @@ void pool_rules_take_uplink(struct uplink_record *r, enum uplink_news news)
 	r->state = uplink_state_of(r);
 }
 
+static bool is_ready_peer(const struct pool_view *v, const struct candidate *c)
+{
+	return v->sight == SIGHT_CLEAR && c->presence == PRESENCE_UP && c->ready && !c->remote;
+}
+
 static bool has_better_uplink(const struct candidate *c, enum uplink_state own)
 {
 	return own == UPLINK_SILENT ? c->uplink == UPLINK_ANSWERS : c->uplink < UPLINK_UNSTEADY;
@@ -96,8 +101,7 @@ bool pool_rules_is_offline(const struct pool_view *v, bool was_offline)
 	if (own != UPLINK_SILENT && own != UPLINK_NO_CARRIER)
 		return false;
 	for (const struct candidate *c = v->list + 1; c < v->list + v->n; c++)
-		if (v->sight == SIGHT_CLEAR && c->presence == PRESENCE_UP && c->ready &&
-			!c->remote && has_better_uplink(c, own))
+		if (is_ready_peer(v, c) && has_better_uplink(c, own))
 			return true;
 	return was_offline;
 }
@@ -481,6 +485,43 @@ static void restrain(struct deciding *d, struct holder_memory *m)
 		d->place.address = false;
 }
 
+/* ---- a node that is walled off from the servers ---- */
+
+static bool has_server_elsewhere(const struct pool_view *v)
+{
+	for (const struct candidate *c = v->list + 1; c < v->list + v->n; c++)
+		if (is_ready_peer(v, c) && serving_works(c->serving) && !c->all_down)
+			return true;
+	return false;
+}
+
+/* Returns whether a node has had a server for long enough to count. After a reload, HAProxy takes every server for
+ * working until it has checked it. And when a firewall opens for all nodes, one of them notices that first. */
+static bool has_lasted(struct deciding *d, nsec_t server_since)
+{
+	return server_since && has_come(d, server_since + CHECKS_TAKE);
+}
+
+/* Decides whether this node is walled off. By rule 1 it then stays so until it has a server itself, whatever happens to
+ * the other nodes. The new rank counts from the next decision, which is due at once. */
+static void watch_wall(struct deciding *d, struct holder_memory *m)
+{
+	const struct pool_view *v = d->view;
+	bool was_walled_off = m->is_walled_off, all_down = v->list[0].all_down;
+
+	note_since(&m->own_server_since, !all_down, d->now);
+	note_since(&m->other_server_since, has_server_elsewhere(v), d->now);
+	if (!v->has_address || (was_walled_off && has_lasted(d, m->own_server_since)))
+		m->is_walled_off = false;
+	else if (all_down && v->has_unreached && has_lasted(d, m->other_server_since))
+		m->is_walled_off = true;
+	if (m->is_walled_off != was_walled_off)
+		d->place.decide_again_at = d->now;
+	/* The node keeps the pool, because it would forget the wall without HAProxy's checks. Two walled-off nodes would
+	 * then pass the pool back and forth. */
+	d->place.runs_here |= was_walled_off && v->in_force && v->count && !d->place.relieved;
+}
+
 /* ---- who runs the pool ---- */
 
 static int compare_for_pool(const void *first, const void *second, void *pool)
@@ -598,5 +639,6 @@ struct placement pool_rules_decide(
 		place_pool(&d);
 	}
 	restrain(&d, memory);
+	watch_wall(&d, memory);
 	return d.place;
 }

@@ -103,7 +103,7 @@ struct own_pool {
 	bool in_force;    /* HAProxy has some version of the pool, and is to keep it. */
 	bool at_address; /* HAProxy was seen to serve the version in force at the pool's address. */
 	bool has_error;  /* The last attempt to start or update the pool has failed. */
-	bool is_offline; /* Visitors cannot reach this node; see pool_rules_is_offline(). */
+	bool is_offline; /* Visitors get nothing from this node; see holder_ranks_offline(). */
 	/* `lacks_port` is set if another program answers at a port that the pool's next version needs.
 	 * `lacks_primary_port` is set, too, if that port should lead to a primary, such as a database's. */
 	bool lacks_port, lacks_primary_port;
@@ -140,6 +140,7 @@ struct candidate {
 	bool knows_no_ranks;
 	/* The node has no usable copy of a certificate file that another node has, and no excuse (copies.h). */
 	bool lacks_certificate;
+	bool all_down; /* The node's HAProxy has no server of the pool that works. */
 	bool holds_address;
 	/* When the first client came to the address on this node, in ms since 1970; 0 if none has. Of two holders, the
 	 * one with the later time has taken over. */
@@ -198,6 +199,8 @@ struct pool_view {
 	bool in_force; /* This node's HAProxy has some version of the pool, and is to keep it. */
 	size_t n;
 	const struct candidate *list; /* The `n` candidates. This node comes first, and is up. */
+	/* This node's HAProxy has long got no connection to a server that works (haproxy/unreached.h). */
+	bool has_unreached;
 };
 
 /* What the rules remember about a pool from one decision to the next. Initialize it with zeros. */
@@ -207,6 +210,10 @@ struct holder_memory {
 	nsec_t at;
 	/* The fields below are about this node. Each time is 0 while its condition does not apply. */
 	bool is_offline;
+	/* This node's HAProxy has reached no server while another node's did, as behind a firewall. */
+	bool is_walled_off;
+	/* These times say since when this node, and some other ready node, have had a server without a break. */
+	nsec_t own_server_since, other_server_since;
 	enum restraint restraint;
 	nsec_t apart_since, lacks_servers_since;
 	/* When RESTRAINT_ENDING is over. Other restraints do not use it. */
@@ -214,6 +221,11 @@ struct holder_memory {
 	/* When this node gave the address up by rule 4. It is reset once another node is seen with the address. */
 	nsec_t let_go_at;
 };
+
+static inline bool holder_ranks_offline(const struct holder_memory *m)
+{
+	return m->is_offline || m->is_walled_off;
+}
 
 /* Returns whether this node is offline: its uplink fails while another node has a better one. The node then stays
  * offline until its own uplink recovers. Call this before each decision. */
