@@ -762,8 +762,9 @@ static void test_kernel_word_from_before(void **state)
 {
 	unsigned n_found = 0;
 
-	for (unsigned seed = 1; seed <= SEEDS(30); seed++) {
-		struct sim *s = cluster(20, seed);
+	/* About one seed in twenty leaves such a word, so the search goes on until one has. */
+	for (unsigned i = 0; i < (n_found ? SEEDS(30) : 300); i++) {
+		struct sim *s = cluster(20, 40 + i);
 		unsigned victim;
 
 		sim_loss(s, 0.2);
@@ -1609,7 +1610,7 @@ static void death_after_a_queue(struct queue_case *c)
 	sim_queue(c->sim, 0, c->wait);
 	sim_run(c->sim, 10 * SEC);
 	sim_queue(c->sim, 0, 0);
-	sim_run(c->sim, 40 * SEC); /* links remember their last 32 round trips */
+	sim_run(c->sim, 50 * SEC); /* links remember their last 32 round trips */
 	crash_is_known_within(c, 800 * MSEC);
 }
 
