@@ -68,7 +68,7 @@ struct instance {
 #define INSTANCE_HANGS                                                                             \
 	"HAProxy runs, but has not answered for 9 s; look at the load of its host, or: systemctl " \
 	"restart vipd-ingress"
-#define INSTANCE_OFFLINE "visitors cannot reach it at the pool's address"
+#define INSTANCE_OFFLINE "it cannot serve visitors at the pool's address"
 
 void instance_done(struct instance *i);
 /* Sets `vips`, `publishes` and `routers` from `p`, the pool's latest document. */

@@ -82,6 +82,33 @@ def test_a_primary_without_its_volume_is_barred_until_that_is_back(provider):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("may_log_in", [True, False])
+@pytest.mark.parametrize("vipd_restarts", [False, True])
+def test_an_empty_database_does_not_inherit_the_last_passed_check(provider, may_log_in, vipd_restarts):
+    """The database is replaced within less than three checks. Its slow logins keep the next check from answering."""
+    team = Team(provider)
+    pg, host = team.pg, team.primary
+    pg.start(team.client)
+    pg.sql(team.client, f"alter role vipd {'login' if may_log_in else 'nologin'}")
+    team.stop(team.client)
+    if vipd_restarts:
+        host.stop_vipd()
+    team.stop(host)
+    pg.data(host).rename(provider.dir / "volume")
+    pg.data(team.client).rename(pg.data(host))
+    if not vipd_restarts:
+        team.wait_used()
+    pg.launch(host, "-c", "pre_auth_delay=1")
+    if vipd_restarts:
+        wait_until(lambda: host.run("ss -Hltn sport 5432").stdout, "the empty database listens")
+        host.start()
+    for _ in range(80):
+        assert not host.used("postgres")
+        time.sleep(0.05)
+    team.wait_used()
+
+
+@pytest.mark.long
 def test_a_rebuilt_host_is_barred_and_its_standby_takes_over(provider):
     team = Team(provider)
     team.pg.processes[team.primary].stop(signal.SIGQUIT)

@@ -252,14 +252,17 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 static char *fix_other_database(const struct trouble_context *t)
 {
 	const struct primary_server *copy = primary_find_database(t->r->record, &t->r->view);
-	char standby[HOST_STRLEN] = "a standby";
+	char standby[HOST_STRLEN];
 
 	if (t->r->outcome.other->system_id == t->r->record->database.system_id)
 		return xasprintf(
 			"its former database is back. If no other server was promoted, run %s",
 			t->command);
-	if (copy)
-		liveness_name(t->in->liveness, &copy->id.address, copy->id.port, standby);
+	if (!copy)
+		return xasprintf("no server shows the former database now. Start one that has it; "
+				 "or, to go on with the new one, run %s",
+			t->command);
+	liveness_name(t->in->liveness, &copy->id.address, copy->id.port, standby);
 	return xasprintf("start it with its former data, as by mounting its volume; or stop it and "
 			 "promote %s. If you have made the database anew on purpose, also by "
 			 "pg_upgrade, run %s",
@@ -310,7 +313,7 @@ static struct primary_trouble describe_full_standby(const char *server)
 	return (struct primary_trouble){"primary-unclear",
 		xasprintf(
 			"could miss a failover, and reads may fail: %s has had no free connection "
-			"slot for 30 s or more, or only now and then",
+			"slot for 30 s or more, apart from short moments",
 			server),
 		xstrdup("find the clients that hold the connections, or raise the server's limit"),
 		.is_warning = true};
@@ -362,7 +365,7 @@ static struct primary_trouble describe_full(const struct trouble_context *t)
 {
 	return (struct primary_trouble){"primary-full",
 		xasprintf("refuses new clients: its primary %s has had no free connection slot for "
-			  "30 s or more, or only now and then",
+			  "30 s or more, apart from short moments",
 			t->holder),
 		xstrdup("find the clients that hold the connections, or raise the server's limit. "
 			"The server keeps the name, and open connections go on")};

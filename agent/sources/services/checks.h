@@ -8,7 +8,8 @@
  * runs out of time. While vipd cannot ask, the last result holds. A server that
  * says "standby" is healthy, unless it has the option `primary`: then it fails at once. Without that option, a success also
  * ends when the service closes or opens its port: the next program there may open it before it is ready. Unless the same
- * socket listens when vipd starts, the first attempt decides.
+ * socket listens when vipd starts, the first attempt decides. A primary's success ends with a restart only if its check has told
+ * a system identifier.
  *
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
  * last attempt that ended in time was one, and the same socket has listened ever since; else as a failure. A server that has been
