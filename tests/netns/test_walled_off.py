@@ -40,7 +40,8 @@ def test_the_address_leaves_a_holder_that_reaches_no_server(site, release):
     wall("add", holder)
     stays(lambda: holds(holder), 15)
     wait_until(lambda: holds(spare) and is_served(cluster), "the spare serves the visitors", 30, 0.5)
-    assert "check the firewalls" in say(spare, "pool", "status", spare.api("/v1/pools")[0]["name"])
+    said = say(spare, "pool", "status", spare.api("/v1/pools")[0]["name"])
+    assert "check the firewalls" in said and "A node needs" not in said
     assert {"pool-address", UNREACHED} <= problems(holder)
     wall("del", holder)
     wait_until(lambda: "pool-address" not in problems(holder), "the node has its rank again", 40, 0.5)

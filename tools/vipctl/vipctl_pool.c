@@ -433,8 +433,9 @@ static int show_status(const struct options *o, json_object *pool)
 				get_text(instance, "host", "?"));
 	}
 	if (running < wanted)
-		printf("\n%" PRId64 " of %" PRId64 " instances run.\nA node needs %s.\n", running,
-			wanted, needs);
+		printf("\n%" PRId64 " of %" PRId64 " instances run.\n", running, wanted);
+	if (running < wanted && get_int(pool, "nodes") < wanted)
+		printf("A node needs %s.\n", needs);
 	FOR_ITEMS (node, lost)
 		printf("\nAn update that was made on %s is lost: somebody else changed the pool "
 		       "at the same time, and version %" PRId64 " is theirs. Make it again if "
