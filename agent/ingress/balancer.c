@@ -344,6 +344,7 @@ struct balancer *balancer_free(struct balancer *b)
 	addresses_free(b->addresses);
 	pulse_free(b->pulse);
 	watchdog_free(b->watchdog);
+	slots_free(b->slowed);
 	report_done(&b->report);
 	haproxy_memory_free(b->memory);
 	sd_event_source_disable_unref(b->done_source);

@@ -40,5 +40,7 @@ bool balancer_holds_address(const struct balancer *b);
 bool balancer_hands_over(const struct balancer *b);
 /* What gets the certificates of this node's pools (acme.h); NULL: nothing does. */
 const struct acme *balancer_acme(const struct balancer *b);
+/* Returns the groups of the sites in which a task has a `slow_factor`, or NULL. Valid until the loop goes on. */
+const struct slots *balancer_slowed(const struct balancer *b);
 /* How often vipd has reloaded HAProxy since its own start. */
 uint64_t balancer_reloads(const struct balancer *b, enum reload_reason reason);

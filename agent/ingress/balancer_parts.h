@@ -54,7 +54,8 @@ struct balancer {
 	nsec_t reload_at;
 	/* When a job is next to compare all of HAProxy's state with the wanted one. */
 	nsec_t watch_at;
-	struct job *job; /* The job that runs now; NULL if none does. */
+	struct job *job;      /* The job that runs now; NULL if none does. */
+	struct slots *slowed; /* These groups had a slow task in the last job. It may be NULL. */
 	uint64_t n_reloads[_RELOAD_N];
 	bool needs_another_job; /* Something has changed during the current job, so another job must follow. */
 	struct worker *worker;

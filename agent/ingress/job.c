@@ -16,6 +16,7 @@
 #include "agent/ingress/haproxy/reloads.h"
 #include "agent/ingress/haproxy/runtime.h"
 #include "agent/ingress/haproxy/served.h"
+#include "agent/ingress/haproxy/site_guards.h"
 
 /* Chooses a free port if *port is 0. The search starts at a hash of the pool's name and of `place`, the listener's
  * number. So the listener gets the same port after a restart, if that is free. */
@@ -198,6 +199,7 @@ static void apply(struct job *j, bool careful)
 		pools[wish.n_pools++] = p;
 	}
 	wish.pools = (const struct pool *const *)pools;
+	site_guards_follow(j->guards, wish.pools, wish.n_pools, j->tasks);
 	haproxy_report_done(&j->report);
 	j->report = haproxy_apply(&j->settings, &wish, j->may_reload);
 	for (size_t i = 0; i < wish.n_pools; i++) {
@@ -444,6 +446,7 @@ static void change_haproxy(struct job *j)
 	}
 	if (j->report.thorough && j->report.had)
 		find_faults(j);
+	site_guards_end_job(j->guards, &j->settings, j->report.runs);
 }
 
 static void find_leftovers(struct job *j)
@@ -467,18 +470,34 @@ struct worker {
 	struct job last; /* Queueing this dummy job tells the thread to end. */
 };
 
+/* Runs the guards of the sites until a job comes. */
+static struct job *await_job(struct worker *w, struct site_guards *guards)
+{
+	struct job *j = NULL;
+
+	while (!j) {
+		if (now_ns() >= site_guards_due(guards))
+			site_guards_read(guards);
+		j = queue_wait(w->todo, site_guards_due(guards));
+	}
+	return j;
+}
+
 static void *work(void *userdata)
 {
 	struct worker *w = userdata;
+	struct site_guards *guards = site_guards_new();
 	struct job *j;
 
-	while ((j = queue_wait(w->todo, UINT64_MAX)) != &w->last) {
+	while ((j = await_job(w, guards)) != &w->last) {
+		j->guards = guards;
 		if (j->leftovers)
 			find_leftovers(j);
 		else
 			change_haproxy(j);
 		queue_push(w->done, j);
 	}
+	site_guards_free(guards);
 	return NULL;
 }
 

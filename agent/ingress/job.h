@@ -3,7 +3,7 @@
 /*
  * A job checks the new documents of this node's pools, and then changes HAProxy so that it runs these pools. A thread,
  * the worker, runs the jobs. It starts with vipd, because HAProxy must learn of a new primary even when the host cannot
- * start another thread.
+ * start another thread. Between two jobs it looks for slow servers of sites (haproxy/site_guards.h).
  *
  * A pool is a load balancer for outside clients, and a JSON document defines it. A primary is the one server of a
  * database that takes writes.
@@ -28,7 +28,8 @@ struct job {
 	struct haproxy_memory *memory;
 	size_t n;
 	struct instance *instances;
-	struct slots *tasks;
+	struct site_guards *guards; /* The worker lends its guards to the job. */
+	struct slots *tasks;        /* The job sets the `slow_factor` of these tasks. */
 	size_t n_ports;
 	uint16_t *ports; /* The TCP ports of this host's servers that have the option `primary`. */
 	size_t n_own;

@@ -1,29 +1,86 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """How HAProxy balances the backends of a site. tests/bench/bench_balance.py measures the result."""
+import concurrent.futures
 import contextlib
 import json
+import os
+import signal
+import threading
 import time
 
 import pytest
-from cluster import HELLOWORLD, REPO, VIPD, Cluster, wait_until
-from port import metrics
+from cluster import REPO, VIPD, Cluster, wait_until
 from public import ask_haproxy
-from releases import VIPD_0_7
+from releases import LAST_VIPD, VIPD_0_7
 from sites import SHOP, Sites
 
 CANARY = {8001: 45, 8002: 45, 8003: 1}
-SCALED = {8001: 180, 8002: 180, 8003: 4}
+EQUAL = {8001: 1, 8002: 1}
+NEWEST = os.environ.get("VIPD_HAPROXY")
 
 
-def start(cluster, program=VIPD):
-    sites = Sites(cluster).start(program=program, slow_start="7s")
-    for port, weight in CANARY.items():
-        sites.private.spawn(f"web-{port}", [HELLOWORLD, "-listen", f":{port}"])
+@pytest.fixture(params=["installed", "newest"])
+def each_haproxy(request, monkeypatch):
+    if request.param == "newest":
+        if not NEWEST:
+            pytest.skip("tests/lib/get_program haproxy finds none")
+        monkeypatch.setenv("PATH", os.path.dirname(NEWEST), prepend=os.pathsep)
+
+
+def start(cluster, program=VIPD, shares=CANARY, **options):
+    sites = Sites(cluster).start(program=program, slow_start="7s", **options)
+    for port, weight in shares.items():
+        sites.apps[port] = sites.private.spawn(f"web-{port}", [
+            "/usr/bin/python3", REPO / "tests/standin/site_server.py", port, sites.private.address, port])
         (sites.private.dir / f"offers/{port}.conf").write_text(
-            f"[web{port}]\nvip = web:80\nport = {port}\nweight = {weight}\n")
-    wait_until(lambda: sites.private.api("/v1/table")[0]["usable"] == 3, "the VIP has its backends")
+            f"[web{port}]\nvip = web:80\nport = {port}\n" + f"weight = {weight}\n" * (weight > 1))
+    wait_until(lambda: sites.private.api("/v1/table")[0]["usable"] == len(shares), "the VIP has its backends")
     sites.expose("web:80", SHOP)
     return sites
+
+
+def send(sites, path):
+    connection = sites.connect()
+    connection.sendall(f"GET {path} HTTP/1.1\r\nHost: {SHOP}\r\n\r\n".encode())
+    return connection
+
+
+@contextlib.contextmanager
+def visitors(sites):
+    """Sends up to ten requests a second, whether or not they are answered. At the end, all must have succeeded."""
+    def visit():
+        while not done.wait(0.1):
+            connections.append(send(sites, "/held"))
+
+    connections, done = [], threading.Event()
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        visits = threads.submit(visit)
+        try:
+            yield
+        finally:
+            done.set()
+        visits.result()
+    for connection in connections:
+        with connection:
+            assert b" 200 " in connection.recv(999)
+
+
+@contextlib.contextmanager
+def stalled(app):
+    """The server accepts the visitors' requests, but answers them only afterwards."""
+    os.kill(app.pid, signal.SIGUSR1)
+    try:
+        yield
+    finally:
+        os.kill(app.pid, signal.SIGUSR2)
+
+
+def restart_without_memory(sites):
+    """The new vipd knows the servers only from HAProxy."""
+    for node in sites.public, sites.private:
+        node.stop_vipd()
+    (sites.public.dir / "known-services").unlink()
+    sites.start_public(slow_start="7s")
 
 
 def weights(sites):
@@ -32,7 +89,11 @@ def weights(sites):
 
 
 def wait_weights(sites, wanted):
-    wait_until(lambda: weights(sites) == wanted, f"HAProxy has the weights {wanted}")
+    wait_until(lambda: weights(sites) == wanted, f"HAProxy has the weights {wanted}", timeout=40)
+
+
+def wait_lowered(sites):
+    wait_until(lambda: (w := weights(sites)) and w[8001] < w[8002] / 4, "the slow server gets less", timeout=40)
 
 
 def balancing(config):
@@ -46,68 +107,114 @@ def test_a_canary_keeps_its_share_across_a_restart():
     with Cluster(nodes=2) as cluster:
         sites = start(cluster)
         config = (sites.folder / "config/pool-public.cfg").read_text()
-        assert balancing(config) == ["balance 'random'", "default-server slowstart 7000ms"]
-        wait_weights(sites, SCALED)
-
-        # A pool that a person has written is left as it is.
-        pool, edited = (sites.private.vipctl("pool", "show", "public") for _ in range(2))
-        edited["haproxy"]["backends"][0]["miscStrs"] = ["server extra 10.0.0.99:80"]
-        for change in {"name": "mine"}, {"defaults": "SITE"}, edited:
-            (cluster.dir / "pool.json").write_text(json.dumps(pool | change))
-            config = sites.private.vipctl("pool", "check", str(cluster.dir / "pool.json"), json=False).stdout
-            assert balancing(config) == ["balance 'roundrobin'"]
-
-        # The new vipd knows the servers only from HAProxy.
-        for node in sites.public, sites.private:
-            node.stop_vipd()
-        (sites.public.dir / "known-services").unlink()
-        sites.start_public(slow_start="7s")
+        assert balancing(config) == ["balance 'roundrobin'"]
+        wait_weights(sites, CANARY)
+        restart_without_memory(sites)
         for _ in range(25):
-            assert weights(sites) == SCALED
+            assert weights(sites) == CANARY
             time.sleep(0.2)
         assert sites.curl("/").status == 200
 
 
-@pytest.mark.parametrize("path, headers, status", [
-    ("/ws", "Connection: Upgrade\r\nUpgrade: WebSocket\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==", b" 101 "),
-    ("/events?n=600", "Accept: text/event-stream", b" 200 ")], ids=["websocket", "events"])
-def test_idle_streams_are_no_load(path, headers, status):
-    def open_stream(host=SHOP):
-        stream = streams.enter_context(sites.connect(host=host))
-        stream.sendall(f"GET {path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n".encode())
-        return stream.recv(999)
+@pytest.mark.long
+def test_a_restart_does_not_take_a_lowered_weight_for_the_users():
+    with Cluster(nodes=2) as cluster:
+        sites = start(cluster)
+        with visitors(sites), stalled(sites.apps[8001]):
+            wait_lowered(sites)
+            assert [weights(sites)[port] for port in (8002, 8003)] == [225, 5]
+        restart_without_memory(sites)
+        wait_weights(sites, CANARY)
 
+
+@pytest.mark.long
+def test_a_slow_server_gets_less_until_it_recovers(each_haproxy):
+    def why():
+        return sites.vipctl("why", f"https://{SHOP}/", node=sites.public, status=None)
+
+    with Cluster(nodes=2) as cluster:
+        sites = start(cluster, shares=EQUAL)
+        with visitors(sites):
+            with stalled(sites.apps[8001]):
+                wait_lowered(sites)
+                wait_until(lambda: ":8001 gets fewer requests from this node because it is slow" in why(), "why tells")
+                # A second site makes HAProxy reload, which resets its weights and counters.
+                sites.expose(None, "old.example.com", f"--redirect={SHOP}")
+                wait_lowered(sites)
+            wait_weights(sites, EQUAL)
+        wait_until(lambda: "is slow" not in why(), "why is silent")
+        assert "ingress:" not in sites.public.vipd.output().rpartition("is in force")[2]
+
+
+@pytest.mark.long
+def test_streams_that_gather_on_one_server_are_no_queue(each_haproxy):
     with Cluster(nodes=2) as cluster, contextlib.ExitStack() as streams:
-        sites = Sites(cluster).start(http_listen="127.0.0.1:62080")
-        sites.run_app("web", 8001)
-        sites.expose("web:8001", "closed.example.com", "--allow=192.0.2.0/24", status=None)
-        sites.expose("web:8001", SHOP)
-        assert b" 403 " in open_stream("closed.example.com")
-        assert all(status in open_stream() for _ in range(10))
-        sites.private.spawn("new", ["/usr/bin/python3", REPO / "tests/standin/site_server.py", "new",
-                                    sites.private.address, 8002])
-        (sites.private.dir / "offers/new.conf").write_text("[new]\nvip = web:8001\nport = 8002\n")
-        wait_weights(sites, {8001: 200, 8002: 200})
-        wait_until(lambda: sites.seen("/")["app"] == "new", "the new server gets requests")
+        sites = start(cluster, shares=EQUAL)
+        with visitors(sites):
+            time.sleep(6)
+            for _ in range(60):
+                stream = streams.enter_context(send(sites, "/events?n=600"))
+                if b"x-app: 8001" not in stream.recv(999):
+                    stream.close()
+            for _ in range(30):
+                assert weights(sites) == EQUAL
+                time.sleep(0.2)
 
-        # Counted as load, the streams would give the new server 750. The limits are six standard deviations from 500.
-        assert 400 < sites.curl("/bytes?n=1&i=[1-1000]", seconds=60).headers.count("x-app: new") < 600
-        assert sum(b"x-app: new" in open_stream() for _ in range(10)) in (4, 5, 6)
-        sessions = f'vipd_pool_sessions{{pool="public",backend="{SHOP}"}}'
-        wait_until(lambda: metrics(sites.public.netns).get(sessions) == 20, "the site's metrics count its streams")
-        assert not [name for name in metrics(sites.public.netns) if "streams" in name]
+
+@pytest.mark.long
+def test_an_idle_site_is_read_rarely_and_a_users_pool_never():
+    def count_readings(seconds):
+        before = len(sites.public.vipd.output())
+        time.sleep(seconds)
+        return sites.public.vipd.output()[before:].count("show stat -1 4")
+
+    with Cluster(nodes=2) as cluster:
+        sites = start(cluster, shares=EQUAL, log_level="debug")
+        wait_until(lambda: count_readings(4) == 0, "the readings pause")
+        with visitors(sites), stalled(sites.apps[8001]):
+            wait_lowered(sites)
+            assert count_readings(3) > 0
+            pool = sites.private.vipctl("pool", "show", "public") | {"defaults": "SITE"}
+            (cluster.dir / "pool.json").write_text(json.dumps(pool))
+            sites.vipctl("pool", "update", cluster.dir / "pool.json")
+            wait_weights(sites, EQUAL)
+            assert count_readings(6) == 0
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_no_request_fails_in_an_upgrade_or_a_downgrade():
+    def has_canary():
+        w = weights(sites)
+        return w and w[8001] == w[8002] == 45 * w[8003]
+
+    with Cluster(nodes=2) as cluster:
+        sites = start(cluster, LAST_VIPD)
+        wait_until(has_canary, "the last release has set the weights")
+        with visitors(sites), send(sites, "/slow?n=8") as lasting:
+            sites.public.stop_vipd()
+            sites.start_public(slow_start="7s")
+            wait_until(lambda: "streams" not in ask_haproxy(sites.folder / "haproxy.sock", "show backend"),
+                       "HAProxy has one backend for the site")
+            wait_weights(sites, CANARY)
+            with stalled(sites.apps[8001]):
+                wait_lowered(sites)
+            sites.public.stop_vipd()
+            sites.start_public(program=LAST_VIPD, slow_start="7s")
+            wait_until(has_canary, "the last release has undone the lowered weight")
+            assert b" 200 " in lasting.recv(999)
 
 
 @pytest.mark.long
 @pytest.mark.skipif(not VIPD_0_7, reason="git does not have version 0.7.0")
-def test_a_site_of_0_7_changes_and_stays_its_vipctls_own():
+def test_a_site_of_0_7_stays_its_vipctls_own():
     with Cluster(nodes=2) as cluster:
         sites = start(cluster, VIPD_0_7)
         wait_weights(sites, CANARY)
-        for number, (program, wanted) in enumerate([(VIPD, SCALED), (VIPD_0_7, CANARY)]):
+        for number, program in enumerate([VIPD, VIPD_0_7]):
             sites.public.stop_vipd()
             sites.start_public(program=program)
-            wait_weights(sites, wanted)
+            wait_weights(sites, CANARY)
             sites.private.run([VIPD_0_7.replace("agent/vipd", "tools/vipctl"), f"--socket={sites.private.socket}",
                                "expose", "web:80", f"--https=s{number}.example.com", "--certificate=wild.pem"])
             assert sites.curl("/").status == 200

@@ -6,6 +6,7 @@
     /die         reads the request, and closes without an answer
     /half        closes in the middle of its answer
     /slow?n=     answers after so many seconds
+    /held        answers at once, but between SIGUSR1 and SIGUSR2 it waits for the latter
     /events?n=   sends an event, is quiet for so long, and sends another
     /bytes?n=    answers with so many bytes
     /status?n=   with this status
@@ -31,15 +32,18 @@ import http.server
 import json
 import os
 import select
+import signal
 import socket
 import socketserver
 import ssl
 import sys
+import threading
 import time
 import urllib.parse
 
 NAME, ADDRESS, PORT, KIND, CERTIFICATE = (sys.argv[1:] + [None] * 2)[:5]
 WEBSOCKET = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"  # RFC 6455
+RELEASED = threading.Event()
 http.client._MAXHEADERS = 1000
 
 
@@ -122,6 +126,10 @@ class Site(http.server.BaseHTTPRequestHandler):
     def on_slow(self, n):
         if self.waits(n):
             self.answer(b"late")
+
+    def on_held(self, _):
+        RELEASED.wait()
+        self.answer(b"ok")
 
     def on_events(self, n):
         self.send(200, ["Content-Type: text/event-stream", "Transfer-Encoding: chunked"])
@@ -253,6 +261,9 @@ def serve_grpc():
 
 
 def serve():
+    RELEASED.set()
+    signal.signal(signal.SIGUSR1, lambda *_: RELEASED.clear())
+    signal.signal(signal.SIGUSR2, lambda *_: RELEASED.set())
     server = Server((ADDRESS, int(PORT)), {"proxy": Proxied, "sized": Sized, "json": Gateway}.get(KIND, Site))
     if CERTIFICATE:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

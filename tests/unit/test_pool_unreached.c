@@ -23,13 +23,13 @@ enum check {
 
 static const struct slot working = {.state = SLOT_READY};
 
-/* Feeds in one check result for a server that is in two HAProxy backends: that of a site, and that for its streams.
+/* Feeds in one check result for a server that is in the HAProxy backends of two sites.
  * Returns whether the server is reported as unreached. */
 static bool look(struct unreached *u, nsec_t seconds, enum check check, struct slot task)
 {
 	int operation = check <= PASSES ? 2 : 0;
-	AUTO_FREE char *text = xasprintf("1\n# be_id\n" LINE LINE, "lb.web", operation, check,
-		"lb.web:vipd-streams", operation, check);
+	AUTO_FREE char *text = xasprintf(
+		"1\n# be_id\n" LINE LINE, "lb.web", operation, check, "lb.www", operation, check);
 	struct slots *have = slots_parse(text, "# bkname/svname \n"), *tasks = slots_new();
 	CLEANUP(pool_faults_done) struct pool_faults faults = {0};
 

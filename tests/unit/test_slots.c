@@ -221,18 +221,18 @@ static void test_groups(void **state)
 	slots_free(haproxy);
 }
 
-/* `shares` and `weights` have three tasks, and `weights` also a free slot. */
-static void check_high_weights(const uint8_t shares[3], const unsigned int weights[4])
+/* `shares` and `weights` have three tasks, and `weights` also a free slot. The first task keeps a tenth of its weight. */
+static void check_slow_task(const uint8_t shares[3], const unsigned int weights[4])
 {
 	struct slots *want = slots_new(), *have;
 	struct slot_group *g = slots_add_group(want, GROUP);
 	AUTO_FREE char *commands = NULL;
 
-	g->needs_high_weights = true;
 	for (unsigned int i = 0; i < 3; i++) {
 		struct slot t = task(i + 1, SLOT_READY);
 
 		t.share = shares[i];
+		t.slow_factor = i == 0 ? 0.1F : 0;
 		slot_group_add(g, &t);
 	}
 	have = slots_lay_out(want, NULL);
@@ -249,16 +249,20 @@ static void check_high_weights(const uint8_t shares[3], const unsigned int weigh
 	free(commands);
 	commands = slots_plan_weights(have, want);
 	assert_int_equal(*commands != '\0', shares[2] > 0);
-	assert_int_equal(weights[0] / slot_group_scale(have->groups), shares[0] ?: 1);
+	g->slots[0].slow_factor = 0;
+	free(commands);
+	commands = slots_plan_weights(have, want);
+	assert_non_null(strstr(commands, GROUP "-1 weight "));
+	assert_non_null(strstr(commands, GROUP "-4 weight 1\n"));
 	slots_free(have);
 	slots_free(want);
 }
 
-static void test_high_weights_keep_the_shares(void **state)
+static void test_a_slow_task_scales_its_group(void **state)
 {
-	check_high_weights((uint8_t[]){0, 0, 0}, (unsigned int[]){200, 200, 200, 200});
-	check_high_weights((uint8_t[]){45, 45, 1}, (unsigned int[]){180, 180, 4, 4});
-	check_high_weights((uint8_t[]){100, 50, 50}, (unsigned int[]){200, 100, 100, 2});
+	check_slow_task((uint8_t[]){0, 0, 0}, (unsigned int[]){25, 256, 256, 256});
+	check_slow_task((uint8_t[]){45, 45, 1}, (unsigned int[]){22, 225, 5, 5});
+	check_slow_task((uint8_t[]){100, 50, 50}, (unsigned int[]){20, 100, 100, 2});
 }
 
 /* ---- answers of HAProxy 2.6 ---- */
@@ -326,7 +330,7 @@ int main(void)
 		cmocka_unit_test(test_number_of_slots),
 		cmocka_unit_test(test_slots_stay),
 		cmocka_unit_test(test_groups),
-		cmocka_unit_test(test_high_weights_keep_the_shares),
+		cmocka_unit_test(test_a_slow_task_scales_its_group),
 		cmocka_unit_test(test_answers),
 		cmocka_unit_test(test_raw_servers),
 	};

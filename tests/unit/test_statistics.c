@@ -70,10 +70,38 @@ static void test_other_lines(void **state)
 	}
 }
 
+static char *parse_server(const char *status, struct slot *slot, struct guard_reading *reading)
+{
+	AUTO_FREE char *line = xasprintf(
+		"lb.web,service1-2,0,0,30,31,,69,2434,3450,,0,,1,2,0,0,%s,1,0,0,0,12,0,,1,8,1,,69,,2,3,,12,"
+		"L7OK,,0,10,20,3,4,5,0,,,,69,0,0,,,,,0,\"fine, thanks\",,0,2,4,33,,,,Layer7 check passed,,"
+		"1,2,2,,,,[fd00::12]:8001,,http,",
+		status);
+
+	return statistics_parse_server(line, slot, reading);
+}
+
+static void test_a_server(void **state)
+{
+	const struct guard_reading wanted = {30, 69, 33, 12};
+	struct guard_reading reading;
+	struct slot slot;
+	AUTO_FREE char *group = parse_server("UP 1/2,1", &slot, &reading);
+	char cut_short[] = "lb.web,service1-2,0,0";
+
+	assert_string_equal(group, "lb.web/service1");
+	assert_int_equal(slot.port, 8001);
+	assert_memory_equal(&reading, &wanted, sizeof(wanted));
+	assert_null(parse_server("DRAIN,1", &slot, &reading));
+	assert_null(parse_server("UP,0", &slot, &reading));
+	assert_null(statistics_parse_server(cut_short, &slot, &reading));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_backend),
+		cmocka_unit_test(test_a_server),
 		cmocka_unit_test(test_runs_of_errors),
 		cmocka_unit_test(test_other_lines),
 	};

@@ -16,11 +16,12 @@
 #define LINE_MAX_BYTES 8000
 /* HAProxy answers at once, unless it does not run or starves. One that takes longer hangs (pool/rules.h). */
 #define PATIENCE_S 9
+#define BRIEF_PATIENCE_S 1
 #define GLANCE_MS 100
 
-static int connect_to(const char *path, int flags)
+static int connect_to(const char *path, int flags, time_t patience_s)
 {
-	const struct timeval patience = {.tv_sec = PATIENCE_S};
+	const struct timeval patience = {.tv_sec = patience_s};
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	int fd, r;
 
@@ -43,7 +44,7 @@ static int connect_to(const char *path, int flags)
 /* EAGAIN also means that its queue is full. */
 bool runtime_has_ended(const char *socket)
 {
-	AUTO_CLOSE int fd = connect_to(socket, SOCK_NONBLOCK);
+	AUTO_CLOSE int fd = connect_to(socket, SOCK_NONBLOCK, PATIENCE_S);
 
 	return fd < 0 && !shortage_is_error(-fd);
 }
@@ -100,7 +101,7 @@ static bool send_line(int fd, const char *socket, const char *line)
 int runtime_ping(const char *socket)
 {
 	static const char question[] = "show cli level\n";
-	int fd = connect_to(socket, SOCK_NONBLOCK);
+	int fd = connect_to(socket, SOCK_NONBLOCK, PATIENCE_S);
 
 	if (fd >= 0) {
 		log_commands(socket, question);
@@ -130,7 +131,7 @@ static char *receive_all(int fd)
 
 char *runtime_glance(const char *socket, const char *line)
 {
-	AUTO_CLOSE int fd = connect_to(socket, SOCK_NONBLOCK);
+	AUTO_CLOSE int fd = connect_to(socket, SOCK_NONBLOCK, PATIENCE_S);
 	struct pollfd closed = {fd, POLLRDHUP};
 
 	if (fd < 0 || !send_line(fd, socket, line) ||
@@ -139,9 +140,9 @@ char *runtime_glance(const char *socket, const char *line)
 	return receive_all(fd);
 }
 
-char *runtime_ask(const char *socket, const char *line)
+static char *ask(const char *socket, const char *line, time_t patience_s)
 {
-	AUTO_CLOSE int fd = connect_to(socket, 0);
+	AUTO_CLOSE int fd = connect_to(socket, 0, patience_s);
 
 	if (fd < 0) {
 		errno = -fd;
@@ -151,6 +152,16 @@ char *runtime_ask(const char *socket, const char *line)
 		return NULL;
 	shutdown(fd, SHUT_WR); /* the master would wait for more */
 	return receive_all(fd);
+}
+
+char *runtime_ask(const char *socket, const char *line)
+{
+	return ask(socket, line, PATIENCE_S);
+}
+
+char *runtime_ask_briefly(const char *socket, const char *line)
+{
+	return ask(socket, line, BRIEF_PATIENCE_S);
 }
 
 /* As many commands as fit into one line of HAProxy's, parted by semicolons. */

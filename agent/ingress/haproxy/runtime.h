@@ -6,6 +6,8 @@
 /* What HAProxy answers at this socket to one line of commands; NULL: it does not answer, and errno says why.
  * Caller frees. */
 char *runtime_ask(const char *socket, const char *line);
+/* Does the same, but gives up when HAProxy is silent for a second. */
+char *runtime_ask_briefly(const char *socket, const char *line);
 /* Likewise for a short answer that only people need. It waits for a tenth of a second at most. */
 char *runtime_glance(const char *socket, const char *line);
 /* Whether HAProxy is known to have ended. One that is only slow still has its socket. Does not wait. */

@@ -9,6 +9,9 @@
 #include <stdint.h>
 #include <systemd/sd-event.h>
 
+#include "agent/ingress/haproxy/guard.h"
+#include "agent/ingress/haproxy/slots.h"
+
 struct backend_statistics {
 	char *pool, *backend;
 	uint64_t n_sessions;           /* now */
@@ -39,3 +42,9 @@ bool statistics_parse(char *line, struct backend_statistics *ret);
 void statistics_follow(struct backend_statistics *b, const struct backend_statistics *last);
 /* Whether it has servers, and yet has answered only with 5xx for a while. */
 bool statistics_has_only_errors(const struct backend_statistics *b);
+
+/* This command lists the servers (4) of all proxies, except those that are down or switched off. */
+#define STATISTICS_OF_SERVERS "show stat -1 4 -1 up"
+/* Reads one line of that command's answer, and changes it. If the line is about a slot that takes new requests, returns the
+ * name of its group, its endpoint and its counters. Otherwise returns NULL. Caller frees. Pure. */
+char *statistics_parse_server(char *line, struct slot *ret_slot, struct guard_reading *ret_reading);

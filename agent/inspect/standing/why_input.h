@@ -55,6 +55,8 @@ struct why_input {
 	struct pool_list pools; /* The list is empty if the pools are unknown. */
 	/* This says how well each host name and port of the load balancers works. It is NULL if that is unknown. */
 	struct sites *sites;
+	/* This node's HAProxy gives less to some servers of these sites (balancer_slowed()). It may be NULL. */
+	const struct slots *slowed;
 	const struct gone *gone;
 	const struct node *node;
 	/* These say whether node->address and node->address6 can be used as source addresses. */

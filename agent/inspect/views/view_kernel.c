@@ -126,6 +126,7 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	in.masquerade = d->config->masquerade != MASQUERADE_NO;
 	in.left_out = left_out_get(d);
 	in.sites = d->sites;
+	in.slowed = balancer_slowed(d->balancer);
 	in.pools = pool_list_get(d);
 	text = put_to_text(why_trace(&in));
 	pool_list_done(&in.pools);

@@ -38,6 +38,7 @@ static void end_trial(struct question *q)
 	in.zone = q->daemon->config->services_zone;
 	in.trusted = true;
 	in.sites = q->daemon->sites;
+	in.slowed = balancer_slowed(q->daemon->balancer);
 	in.left_out = left_out_get(q->daemon);
 	in.pools = q->pools;
 	control_fulfil(q->promise, 200, put_to_text(why_trace_url(&in)));

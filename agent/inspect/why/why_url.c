@@ -490,6 +490,22 @@ static void check_target(struct walk *w, const struct pool_endpoint *e)
 			e->port);
 }
 
+static void check_slow_servers(struct walk *w, const struct place *p, const struct pool_backend *b)
+{
+	AUTO_FREE char *name = haproxy_group_name(p->pool, b, 0);
+	const struct slot_group *site = w->in->slowed ? slots_find(w->in->slowed, name) : NULL;
+	char endpoint[ENDPOINT_STRLEN];
+
+	for (size_t i = 0; site && i < site->n; i++) {
+		const struct slot *s = &site->slots[i];
+
+		if (s->slow_factor > 0)
+			step(w, SEVERITY_NOTE, NULL,
+				"%s gets fewer requests from this node because it is slow: it has %d %% of its weight",
+				endpoint_format(&s->address, s->port, endpoint), (int)(100 * s->slow_factor));
+	}
+}
+
 void walk_check_servers(struct walk *w, const struct place *p, const struct pool_backend *b)
 {
 	size_t n_usable = 0, n = 0;
@@ -513,6 +529,7 @@ void walk_check_servers(struct walk *w, const struct place *p, const struct pool
 	for (size_t i = 0; i < b->n_services; i++)
 		if (walk_tasks_of(w, p, b, i))
 			check_tasks(w, walk_tasks_of(w, p, b, i), n_usable > 0);
+	check_slow_servers(w, p, b);
 	if (!n && !n_usable && (w->in->without_mesos || !names_tasks))
 		step(w, SEVERITY_ERROR,
 			"check that a host offers the service, and that the pool names its VIP; "
