@@ -53,6 +53,8 @@ struct ramps_input {
 void ramps_apply(struct ramps *r, struct kernel_state *want, const struct ramps_input *in);
 /* Call this once for each reading, with the last result of ramps_apply(). Returns whether weights are to change. */
 bool ramps_observe(struct ramps *r, const struct kernel_state *wanted, const struct counted *reading);
+/* Returns whether this destination gets fewer connections because it is slow. */
+bool ramps_is_slow(const struct ramps *r, const struct service_key *service, const struct destination *d);
 /* When the next weight is due; UINT64_MAX: nothing ramps. */
 nsec_t ramps_deadline(const struct ramps *r, nsec_t now, nsec_t time);
 size_t ramps_count(const struct ramps *r);

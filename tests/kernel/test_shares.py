@@ -5,7 +5,10 @@ import time
 
 import pytest
 from cluster import BUILD, wait_until
+from releases import LAST_VIPD
 from timing import unless_stalled
+
+QUEUE_LOAD = BUILD / "tests/bench/queue-load"
 
 
 @pytest.mark.quick
@@ -39,17 +42,55 @@ def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
             assert 0 < 0.75 * sum(got) / 4 <= min(got) and max(got) <= 1.25 * sum(got) / 4
 
 
+def start_backends(node, times_ms, workers):
+    """Returns the options for a vipd that offers them as 1.2.3.4:80."""
+    for port, ms in enumerate(times_ms, 8000):
+        node.spawn(f"backend-{port}", [QUEUE_LOAD, "serve", f":{port}", port, ms, workers, 200])
+        (node.dir / f"{port}.conf").write_text(f"[b{port}]\nvip = 1.2.3.4:80\nport = {port}\n")
+    time.sleep(1)
+    return dict(masters=None, services_dir=node.dir, offers_dir="", slow_start="10s")
+
+
+def weights(node):
+    return [weight for _, weight in sorted(node.services().get("tcp 1.2.3.4:80", {}).items())]
+
+
+def start_load(node, rate):
+    wait_until(lambda: weights(node) == [1] * 3, "all have weight 1")
+    return node.spawn("load", [QUEUE_LOAD, "ask", "1.2.3.4:80", "x", rate, 1])
+
+
+def wait_called_slow(node):
+    def is_called_slow():
+        text = node.vipctl("vip", "1.2.3.4:80", json=False).stdout
+        assert [":8002" in line for line in text.splitlines() if "because it is slow" in line] == [True], text
+        return " is ok" in text
+    wait_until(is_called_slow, "vipctl calls the last backend slow", 90, 1)
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not LAST_VIPD, reason="needs the last release")
+def test_no_request_fails_in_an_upgrade_and_a_restart_with_a_lowered_weight(own_cluster):
+    node = own_cluster.master
+    options = start_backends(node, (5, 5, 1000), 100)
+    node.vipd = node.spawn("old", [LAST_VIPD, *node.vipd_command(**options)[1:]])
+    load = start_load(node, 50)
+    for _ in "upgrade", "restart":
+        wait_until(lambda: weights(node)[2] < weights(node)[0], "the slow backend has a lower weight", 90, 0.5)
+        node.stop_vipd()
+        node.start_vipd(**options)
+        time.sleep(5)
+    wait_until(lambda: weights(node)[2] < weights(node)[0], "it still has a lower weight")
+    assert load.running
+    assert {line.split()[2] for line in load.output().splitlines()[:-1]} == {"8000", "8001", "8002"}
+
+
 @pytest.mark.long
 def test_a_slow_backend_gets_no_queue(own_cluster):
     """With plain weights it would have two open connections more than the others by then, and ever more."""
-    node, program = own_cluster.master, BUILD / "tests/bench/queue-load"
-    for port, ms in (8000, 25), (8001, 25), (8002, 250):
-        node.spawn(f"backend-{port}", [program, "serve", f":{port}", port, ms, 2, 200])
-        (node.dir / f"{port}.conf").write_text(f"[b{port}]\nvip = 1.2.3.4:80\nport = {port}\n")
-    time.sleep(1)
-    node.start_vipd(masters=None, services_dir=node.dir, offers_dir="", slow_start="10s")
-    wait_until(lambda: list(node.services().get("tcp 1.2.3.4:80", {}).values()) == [1] * 3, "all have weight 1")
-    node.spawn("load", [program, "ask", "1.2.3.4:80", "x", 50, 1])
+    node = own_cluster.master
+    node.start_vipd(**start_backends(node, (25, 25, 250), 2))
+    start_load(node, 50)
     time.sleep(50)
     log, since, surplus = node.vipd.output(), time.monotonic(), 0
     for _ in range(200):
@@ -57,5 +98,6 @@ def test_a_slow_backend_gets_no_queue(own_cluster):
         fast, _, slow = (counts for _, counts in sorted(node.destinations()["tcp 1.2.3.4:80"].items()))
         surplus += (slow[1] - fast[1]) / 200
     assert slow[0] < fast[0] and node.vipd.output() == log
+    wait_called_slow(node)
     with unless_stalled(since):
         assert surplus < 1.5

@@ -109,15 +109,15 @@ foreach name, mistake : address_mistakes
 endforeach
 
 # The weights of a VIP's backends, with a model of IPVS.
-sim_balance = executable('sim-balance', 'sim_balance.c', dependencies: [dep_agent, dep_m], include_directories: root_inc,
-  override_options: simulated)
-benchmark('sim-balance', sim_balance, args: '2000', timeout: 1200)
+sim_balance = executable('sim-balance', 'sim_balance.c', 'balance_situations.c', 'balance_world.c',
+  dependencies: [dep_agent, dep_m], include_directories: root_inc, override_options: simulated)
+benchmark('sim-balance', sim_balance, args: '1000', timeout: 1200)
 
 # The random simulations: the program, its arguments for the quick run and the sanitizers, and those for the full run.
 foreach name, run : {
   'sim-search': [sim_search, ['--runs', '15'], ['--runs', '120']],
   'sim-primary': [sim_primary, ['1', '300'], ['2', '5000']],
-  'sim-balance': [sim_balance, '10', '150'],
+  'sim-balance': [sim_balance, '2', '50'],
   'sim-judge': [sim_judge, '300', '5000'],
   'sim-address': [sim_address, '450', '7500'],
 }

@@ -104,8 +104,8 @@ static void test_clients_that_stay_need_no_slow_start(void **state)
 {
 	assert_true(newcomer_starts_slowly(IPPROTO_TCP, 0, 10));
 	assert_false(newcomer_starts_slowly(IPPROTO_TCP, SERVICE_STICKY, 1000));
-	assert_false(newcomer_starts_slowly(IPPROTO_UDP, 0, 256));
-	assert_true(newcomer_starts_slowly(IPPROTO_UDP, 0, 257));
+	assert_false(newcomer_starts_slowly(IPPROTO_UDP, 0, 32));
+	assert_true(newcomer_starts_slowly(IPPROTO_UDP, 0, 33));
 }
 
 /* Weighted least connection as IPVS does it, with connections that end at once. */
@@ -315,11 +315,88 @@ static void test_a_ramp_outside_the_scope_goes_on(void **state)
 	ramps_free(r);
 }
 
+/* A host whose clients use a VIP with three backends. */
+struct host {
+	struct ramps *ramps;
+	struct kernel_state *kernel;
+	struct destination_traffic counts[3];
+	nsec_t now;
+};
+
+static void program(struct host *h, nsec_t time)
+{
+	struct kernel_state *want = state_of("111");
+
+	ramps_apply(h->ramps, want, &(struct ramps_input){h->kernel, h->now, time});
+	kernel_state_free(h->kernel);
+	h->kernel = want;
+}
+
+static void read_counts(struct host *h)
+{
+	struct service_traffic t = {.key = key, .n_destinations = 3, .destinations = h->counts};
+	const struct traffic_table table = {.n_services = 1, .services = &t};
+
+	h->now += S;
+	if (ramps_observe(h->ramps, h->kernel, &(struct counted){&table, h->now}))
+		program(h, TIME);
+}
+
+/* For ten seconds, only the last backend has an open connection. It gets `rate` new ones a second. */
+static struct host keep_last_busy(unsigned int rate)
+{
+	struct host h = {ramps_new(), state_of("111")};
+
+	for (size_t i = 0; i < 3; i++)
+		h.counts[i] = (struct destination_traffic){
+			h.kernel->services[0]->destinations[i].address, 80, .n_inactive = 100};
+	for (int i = 0; i <= 10; i++) {
+		read_counts(&h);
+		h.counts[2].n_active = 1;
+		h.counts[2].total.connections += rate;
+	}
+	return h;
+}
+
+static void expect_slow_and_free(struct host *h, bool is_slow)
+{
+	const struct destination *d = h->kernel->services[0]->destinations;
+
+	assert_false(ramps_is_slow(h->ramps, &key, &d[0]));
+	assert_int_equal(ramps_is_slow(h->ramps, &key, &d[2]), is_slow);
+	assert_int_equal(d[2].weight < d[0].weight, is_slow);
+	assert_int_equal(ramps_count_services(h->ramps), is_slow);
+	kernel_state_free(h->kernel);
+	ramps_free(h->ramps);
+}
+
+static void test_many_long_connections_are_slow_but_one_is_not(void **state)
+{
+	struct host many = keep_last_busy(1), one = keep_last_busy(0);
+
+	expect_slow_and_free(&many, true);
+	expect_slow_and_free(&one, false);
+}
+
+static void test_slowness_ends_without_clients_or_slow_start(void **state)
+{
+	struct host unused = keep_last_busy(1), off = keep_last_busy(1);
+
+	for (size_t i = 0; i < 3; i++)
+		unused.counts[i].n_inactive = 0;
+	read_counts(&unused);
+	expect_slow_and_free(&unused, false);
+	program(&off, 0);
+	expect_slow_and_free(&off, false);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_wide_service_changes_only_the_new_weight),
 		cmocka_unit_test(test_a_ramp_outside_the_scope_goes_on),
+		cmocka_unit_test(test_many_long_connections_are_slow_but_one_is_not),
+		cmocka_unit_test(test_slowness_ends_without_clients_or_slow_start),
 		cmocka_unit_test(test_grows_to_full_share),
 		cmocka_unit_test(test_the_option_weight_holds_before_during_and_after),
 		cmocka_unit_test(test_off_and_idle_services_do_not_ramp),

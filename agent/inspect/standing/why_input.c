@@ -31,6 +31,7 @@ struct why_input view_node(const struct daemon *d, const struct kernel_state *ha
 		.without_mesos = d->config->source_kind == SOURCE_NONE,
 		.families = f->table == d->intake.table ? &f->families : NULL,
 		.desired = f->stale && !f->paused ? NULL : f->desired,
+		.ramps = f->ramps,
 		.readiness = checker_readiness(d->checker),
 		.liveness = cluster_off(d->cluster) ? NULL : cluster_liveness(d->cluster),
 		.services = d->intake.services,

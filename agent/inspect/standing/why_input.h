@@ -63,6 +63,7 @@ struct why_input {
 	enum source_state source_state, source_state6;
 	/* This is what the kernel should contain, or NULL if that is not computed yet. */
 	const struct desired *desired;
+	const struct ramps *ramps; /* This knows which backends are slow. It may be NULL. */
 	/* This pairs the IPv4 and IPv6 VIPs of each name in `table`. NULL means no pairs. */
 	const struct families *families;
 	/* The hosts' health is sorted by address. A host that is not listed is up. */

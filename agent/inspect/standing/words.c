@@ -170,6 +170,14 @@ static const char *resting_word(uint32_t reasons)
 	return reasons & REASON_BACKUP ? "backup" : "far";
 }
 
+/* A standing for a pool has no `kernel`, and the weights of IPVS mean nothing to it. */
+static bool is_slow(const struct standing *s, const struct service_key *backend)
+{
+	const struct destination d = {backend->address, backend->port};
+
+	return s->kernel && s->in->ramps && ramps_is_slow(s->in->ramps, &s->vip->key, &d);
+}
+
 struct backend_words standing_backend_words(struct standing *s, size_t backend)
 {
 	static const char *const uses[] = {"chosen", "last resort", "resting", "out"};
@@ -185,6 +193,8 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 	const char *peers;
 	struct cause c;
 
+	if (is_slow(s, &to))
+		w.text = "gets less because it is slow";
 	if (s->in->desired && sticky_rests(&s->in->desired->resting,
 				      &(struct drain_key){s->vip->key, to.address, to.port})) {
 		w.text = w.resting = "its sticky clients have moved";

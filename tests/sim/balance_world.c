@@ -1,0 +1,358 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "tests/sim/balance_world.h"
+
+#include <math.h>
+#include <sys/param.h>
+
+#include "agent/base/array.h"
+#include "agent/kernel/ramp.h"
+
+/* A pool opens one connection after the other, with this pause. */
+#define POOL_PAUSE 0.01
+
+enum event_kind { EVENT_READING, EVENT_POOL_OPENS, EVENT_POOL_RENEWS, EVENT_ANSWER };
+
+struct event {
+	double at;
+	uint8_t kind, host, backend;
+};
+
+struct host {
+	struct ramps *ramps;
+	struct kernel_state *kernel;
+	struct destination_traffic counts[BACKENDS_MAX];
+	uint64_t n_made[BACKENDS_MAX];
+	int order[BACKENDS_MAX]; /* Of equally busy backends, the first in this order wins. */
+};
+
+struct world {
+	const struct situation *situation;
+	enum balancer balancer;
+	struct tally *tally;
+	int n_backends, n_hosts;
+	double now, measured_from;
+	uint64_t random;
+	struct host hosts[HOSTS_MAX];
+	double busy_until[BACKENDS_MAX][WORKERS_MAX];
+	struct event *heap; /* The next event is the first. */
+	size_t n_events, heap_size;
+	struct event *ended; /* These events have ended a connection. The oldest is the first. */
+	size_t n_ended, n_forgotten;
+};
+
+static const struct service_key vip = {{AF_INET, {1, 2, 3, 4}}, 80, IPPROTO_TCP};
+
+/* The generator is SplitMix64. */
+double draw(uint64_t *random)
+{
+	uint64_t z = *random += 0x9e3779b97f4a7c15;
+
+	z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9;
+	z = (z ^ z >> 27) * 0x94d049bb133111eb;
+	return ((double)((z ^ z >> 31) >> 12) + 0.5) * 0x1p-52;
+}
+
+int situation_count_backends(const struct situation *s)
+{
+	int n = 0;
+
+	while (n < BACKENDS_MAX && s->backends[n].ms > 0)
+		n++;
+	return n;
+}
+
+/* ---- events ---- */
+
+static void schedule(struct world *w, double after, enum event_kind kind, int host, int backend)
+{
+	const struct event e = {w->now + after, (uint8_t)kind, (uint8_t)host, (uint8_t)backend};
+	size_t i = w->n_events++;
+
+	if (i == w->heap_size)
+		*ARRAY_ADD(w->heap, w->heap_size) = e;
+	for (; i > 0 && w->heap[(i - 1) / 2].at > e.at; i = (i - 1) / 2)
+		w->heap[i] = w->heap[(i - 1) / 2];
+	w->heap[i] = e;
+}
+
+static struct event take_event(struct world *w)
+{
+	const struct event next = w->heap[0], last = w->heap[--w->n_events];
+	size_t i = 0;
+
+	for (size_t child = 1; child < w->n_events; i = child, child = 2 * i + 1) {
+		child += w->heap[child + 1].at < w->heap[child].at;
+		if (w->heap[child].at >= last.at)
+			break;
+		w->heap[i] = w->heap[child];
+	}
+	w->heap[i] = last;
+	return next;
+}
+
+/* ---- vipd ---- */
+
+static void program(const struct world *w, struct host *h, struct counted reading)
+{
+	nsec_t slow_start = w->balancer == BALANCER_VIPD ? 10 * NSEC_PER_SEC : 0;
+	struct kernel_state *want = kernel_state_new();
+
+	for (int i = 0; i < w->n_backends; i++) {
+		const struct backend *b = &w->situation->backends[i];
+		bool is_later = w->now >= CHANGE && b->later_weight;
+		uint32_t weight = (uint32_t)(is_later ? b->later_weight : MAX(b->weight, 1));
+
+		if (b->is_new && w->now < CHANGE)
+			weight = 0;
+		service_set_destination(kernel_state_service(want, &vip),
+			&(struct destination){h->counts[i].address, 80, weight, .share = weight});
+	}
+	kernel_state_complete(want, NULL, NULL);
+	ramps_apply(
+		h->ramps, want, &(struct ramps_input){h->kernel, reading.at, slow_start, reading});
+	kernel_state_free(h->kernel);
+	h->kernel = want;
+}
+
+static void read_counters(const struct world *w, struct host *h)
+{
+	struct service_traffic service = {
+		.key = vip, .n_destinations = (size_t)w->n_backends, .destinations = h->counts};
+	const struct traffic_table table = {.n_services = 1, .services = &service};
+	struct counted reading = {&table, (nsec_t)((w->now + 1) * NSEC_PER_SEC)};
+	int second = (int)w->now;
+
+	/* IPVS updates the visible totals of connections only every 2 s. */
+	for (int i = 0; second % 2 == 0 && i < w->n_backends; i++)
+		h->counts[i].total.connections = h->n_made[i];
+	if (second == CHANGE && w->situation->restarts) {
+		ramps_free(h->ramps);
+		h->ramps = ramps_new();
+		reading.table = NULL;
+	}
+	if ((w->balancer == BALANCER_VIPD && ramps_observe(h->ramps, h->kernel, &reading)) ||
+		second == CHANGE)
+		program(w, h, reading);
+}
+
+/* ---- IPVS ---- */
+
+/* Returns the backend that gets the connection. */
+static int open_connection(struct world *w, int host)
+{
+	struct host *h = &w->hosts[host];
+	const struct destination *d = h->kernel->services[0]->destinations;
+	double least = INFINITY;
+	int place = 0, backend;
+
+	for (int k = 0; k < w->n_backends; k++) {
+		int i = h->order[k];
+		double count = WLC_OPEN_COST * h->counts[i].n_active + h->counts[i].n_inactive;
+
+		if (d[i].weight > 0 && count / d[i].weight < least) {
+			least = count / d[i].weight;
+			place = k;
+		}
+	}
+	backend = h->order[place];
+	/* The central balancer takes equals in turn. */
+	for (; w->balancer == BALANCER_CENTRAL && place + 1 < w->n_backends; place++)
+		h->order[place] = h->order[place + 1];
+	h->order[place] = backend;
+	h->counts[backend].n_active++;
+	h->n_made[backend]++;
+	return backend;
+}
+
+static void end_connection(struct world *w, const struct event *e)
+{
+	struct destination_traffic *count = &w->hosts[e->host].counts[e->backend];
+
+	count->n_active--;
+	if (w->balancer == BALANCER_CENTRAL)
+		return;
+	count->n_inactive++;
+	*ARRAY_ADD(w->ended, w->n_ended) = *e;
+}
+
+static void advance_to(struct world *w, double now)
+{
+	w->now = now;
+	while (w->n_forgotten < w->n_ended && w->ended[w->n_forgotten].at + WLC_MEMORY_S < now) {
+		const struct event *e = &w->ended[w->n_forgotten++];
+
+		w->hosts[e->host].counts[e->backend].n_inactive--;
+	}
+}
+
+/* ---- clients and backends ---- */
+
+/* Returns the size of a request, which is 1 on average. */
+static double draw_work(struct world *w)
+{
+	double sigma = w->situation->sigma, first = draw(&w->random), normal;
+
+	if (sigma == 0)
+		return 0.5 + first;
+	normal = sqrt(-2 * log(first)) * cos(2 * M_PI * draw(&w->random));
+	return exp(sigma * normal - sigma * sigma / 2);
+}
+
+/* Returns how long the request takes, with its wait for a worker. */
+static double serve(struct world *w, int backend)
+{
+	const struct situation *s = w->situation;
+	const struct backend *b = &s->backends[backend];
+	bool is_later = w->now >= CHANGE && (s->hiccup == 0 || w->now < CHANGE + s->hiccup);
+	double work = (is_later && b->later_ms > 0 ? b->later_ms : b->ms) / 1000 * draw_work(w);
+	double *worker = w->busy_until[backend];
+
+	for (int i = 1; i < b->workers; i++)
+		if (w->busy_until[backend][i] < *worker)
+			worker = &w->busy_until[backend][i];
+	*worker = (b->workers ? MAX(*worker, w->now) : w->now) + work;
+	return *worker - w->now + b->distance_ms / 1000;
+}
+
+static void measure(const struct world *w, int backend, double took)
+{
+	int bucket = (int)(100 * log(1 + 1000 * took)), window = (int)w->now / WINDOW;
+	struct tally *t = w->tally;
+
+	t->n_requests++;
+	t->n_by_time[MIN(bucket, TIME_BUCKETS - 1)]++;
+	t->n_by_backend[backend]++;
+	t->windows[window].n_requests++;
+	t->windows[window].n_at_last_backend += backend == w->n_backends - 1;
+}
+
+static void send_request(struct world *w)
+{
+	const struct situation *s = w->situation;
+	double lot = draw(&w->random);
+	int host = (int)(s->has_unequal_hosts ? pow(w->n_hosts + 1, lot) - 1 : w->n_hosts * lot);
+	int backend = open_connection(w, host);
+	bool is_poll = draw(&w->random) < s->polls.part;
+	double took = is_poll ? -log(draw(&w->random)) * s->polls.length : serve(w, backend);
+
+	schedule(w, took, EVENT_ANSWER, host, backend);
+	if (!is_poll && w->now >= w->measured_from)
+		measure(w, backend, took);
+}
+
+static void handle(struct world *w, struct event e)
+{
+	advance_to(w, e.at);
+	switch ((enum event_kind)e.kind) {
+	case EVENT_READING:
+		read_counters(w, &w->hosts[e.host]);
+		schedule(w, 1, EVENT_READING, e.host, 0);
+		break;
+	case EVENT_POOL_OPENS:
+		schedule(w, w->situation->pool.lifetime * (0.5 + draw(&w->random)),
+			EVENT_POOL_RENEWS, e.host, open_connection(w, e.host));
+		break;
+	case EVENT_POOL_RENEWS:
+		end_connection(w, &e);
+		schedule(w, 0, EVENT_POOL_OPENS, e.host, 0);
+		break;
+	case EVENT_ANSWER:
+		end_connection(w, &e);
+		break;
+	}
+}
+
+/* ---- one play ---- */
+
+static void start_host(struct world *w, int host, uint64_t *random)
+{
+	struct host *h = &w->hosts[host];
+
+	*h = (struct host){ramps_new(), kernel_state_new()};
+	for (int i = 0; i < w->n_backends; i++) {
+		int place = (int)(draw(random) * (i + 1));
+		int n_idle = w->situation->backends[i].idle * w->situation->n_hosts / w->n_hosts;
+
+		h->order[i] = h->order[place];
+		h->order[place] = i;
+		h->counts[i] = (struct destination_traffic){
+			{AF_INET, {10, 0, 0, (uint8_t)(i + 1)}}, 80, (uint32_t)n_idle};
+	}
+	program(w, h, (struct counted){0});
+	schedule(w, draw(random), EVENT_READING, host, 0);
+}
+
+static void stop_host(struct world *w, struct host *h)
+{
+	const struct destination *d = h->kernel->services[0]->destinations;
+
+	w->tally->n_hosts++;
+	w->tally->n_left_steered += d->weight != d->share;
+	ramps_free(h->ramps);
+	kernel_state_free(h->kernel);
+}
+
+static void start_world(struct world *w, uint64_t random)
+{
+	const struct situation *s = w->situation;
+
+	w->n_backends = situation_count_backends(s);
+	w->n_hosts = w->balancer == BALANCER_CENTRAL ? 1 : s->n_hosts;
+	w->measured_from = CHANGE + 1; /* Each host has read the change by then. */
+	for (int i = 0; i < w->n_backends; i++)
+		if (s->backends[i].later_ms > s->backends[i].ms)
+			w->measured_from = NOTICED;
+	for (int host = 0; host < w->n_hosts; host++)
+		start_host(w, host, &random);
+	for (int host = 0; host < s->n_hosts; host++)
+		for (int i = 0; i < s->pool.size; i++)
+			schedule(w, s->pool.opens_at + i * POOL_PAUSE, EVENT_POOL_OPENS,
+				MIN(host, w->n_hosts - 1), 0);
+}
+
+void situation_play(
+	const struct situation *s, enum balancer balancer, uint64_t seed, struct tally *tally)
+{
+	struct world w = {s, balancer, tally, .random = seed};
+	double next_request = 0;
+
+	start_world(&w, ~seed);
+	while (next_request < END) {
+		while (w.n_events > 0 && w.heap[0].at <= next_request)
+			handle(&w, take_event(&w));
+		advance_to(&w, next_request);
+		send_request(&w);
+		next_request -= log(draw(&w.random)) / s->rate;
+	}
+	for (int host = 0; host < w.n_hosts; host++)
+		stop_host(&w, &w.hosts[host]);
+	free(w.heap);
+	free(w.ended);
+}
+
+/* ---- results ---- */
+
+double tally_p99_ms(const struct tally *t)
+{
+	double rest = 0.99 * t->n_requests;
+	int bucket = 0;
+
+	while (t->n_by_time[bucket] < rest)
+		rest -= t->n_by_time[bucket++];
+	return exp((bucket + rest / t->n_by_time[bucket]) / 100) - 1;
+}
+
+double tally_share(const struct tally *t, int backend)
+{
+	return (double)t->n_by_backend[backend] / t->n_requests;
+}
+
+double tally_peak_share(const struct tally *t)
+{
+	double peak = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(t->windows); i++)
+		if (t->windows[i].n_at_last_backend > peak * t->windows[i].n_requests)
+			peak = (double)t->windows[i].n_at_last_backend / t->windows[i].n_requests;
+	return peak;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * A model of client hosts that connect to the backends of one VIP. Each host has its own IPVS with weighted least
+ * connection, and the real controller of weights (agent/kernel/ramp.h). Times are in seconds, unless a name says ms.
+ */
+#include <stdbool.h>
+#include <stdint.h>
+
+#define BACKENDS_MAX 20
+#define HOSTS_MAX 50
+#define WORKERS_MAX 20
+/* At this time a backend's speed or weight may change, or vipd may restart. IPVS' counters are steady by then. */
+#define CHANGE 150
+/* Requests are measured from CHANGE on, or from this time if a backend turns slow, since vipd has to notice that. */
+#define NOTICED (CHANGE + 60)
+#define END 510
+/* Shares are also measured in windows of this length. */
+#define WINDOW 10
+/* The histogram of the requests' times has this many buckets, each 1 % wider than the one before. */
+#define TIME_BUCKETS 1500
+
+struct backend {
+	double ms;   /* A request needs a worker for this long on average. */
+	int workers; /* The backend serves this many requests at a time; 0 means any number. */
+	int idle;    /* Each host keeps this many idle connections to the backend. */
+	int weight;  /* This is the configured weight; 0 means 1. */
+	/* These replace `ms` and `weight` from CHANGE on; 0 means no change. */
+	double later_ms;
+	int later_weight;
+	double distance_ms; /* The network adds this time to each request. */
+	bool is_new;        /* The backend has weight 0 until CHANGE. */
+};
+
+struct situation {
+	int n_hosts;
+	double rate; /* All hosts together make this many connections a second. */
+	struct backend backends[BACKENDS_MAX]; /* The list ends before the first without `ms`. */
+	bool has_unequal_hosts;                /* A few hosts make most connections. */
+	bool restarts;                         /* Each vipd restarts at CHANGE. */
+	/* The work of requests is log-normal with this sigma. With 0 it is the average, give or take a half. */
+	double sigma;
+	double hiccup; /* `later_ms` holds only for this long; 0 means for good. */
+	/* Each host opens `size` idle connections to the VIP at once, and replaces each after about `lifetime`. */
+	struct {
+		int size;
+		double opens_at, lifetime;
+	} pool;
+	/* This part of the requests are long polls. They need no worker, and are not measured. */
+	struct {
+		double part, length;
+	} polls;
+};
+
+enum balancer {
+	BALANCER_VIPD,
+	BALANCER_PLAIN,   /* Each host's IPVS has the configured weights. */
+	BALANCER_CENTRAL, /* One balancer for all hosts takes the fewest open connections. */
+};
+
+/* A tally adds up the measured requests of any number of plays. It starts as all zeros. */
+struct tally {
+	int n_requests, n_by_time[TIME_BUCKETS], n_by_backend[BACKENDS_MAX];
+	struct {
+		int n_requests, n_at_last_backend;
+	} windows[END / WINDOW];
+	int n_hosts;
+	int n_left_steered; /* This many hosts ended with other weights than the configured ones. */
+};
+
+/* Returns a number above 0 and below 1, and advances `random`. */
+double draw(uint64_t *random);
+int situation_count_backends(const struct situation *s);
+/* Plays the situation once. With the same seed, each balancer gets the same requests. */
+void situation_play(
+	const struct situation *s, enum balancer balancer, uint64_t seed, struct tally *tally);
+
+double tally_p99_ms(const struct tally *t);
+double tally_share(const struct tally *t, int backend);
+/* Returns the last backend's greatest share in a window. */
+double tally_peak_share(const struct tally *t);
