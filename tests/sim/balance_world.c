@@ -141,6 +141,7 @@ static void read_counters(const struct world *w, struct host *h)
 static int open_connection(struct world *w, int host)
 {
 	struct host *h = &w->hosts[host];
+	/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): each situation has a host. */
 	const struct destination *d = h->kernel->services[0]->destinations;
 	double least = INFINITY;
 	int place = 0, backend;
