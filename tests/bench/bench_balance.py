@@ -3,11 +3,12 @@
 """How many connections each backend gets, and how long clients wait: with this tree, the last release, and HAProxy's
 leastconn. The three run at the same time, each with backends of its own, and get the same requests.
 
-    bench_balance.py [PART]...      as root; the parts are unequal, healthy, sites, restarts and cost
+    bench_balance.py [PART]...      as root; the parts are unequal, healthy, twelve, sites, restarts and cost
 
 VIPD_SEED chooses the requests. VIPD_OLD names the vipd of the last release."""
 import collections
 import os
+import select
 import socket
 import subprocess
 import sys
@@ -36,6 +37,9 @@ Backend = collections.namedtuple("Backend", "ms workers weight status idle later
 Row = collections.namedtuple("Row", "name rate backends window idle_type", defaults=[None, "*/*"])
 FAILS = Backend(0, status=500)
 ROWS = {
+    "twelve": [
+        Row("one is ten times slower", 12, [Backend(100, 2)] * 2 + [Backend(1000, 2)]),
+        Row("equal, at two thirds of their capacity", 12, [Backend(333, 2)] * 3)],
     "unequal": [
         Row("one is ten times slower", 50, [Backend(25, 2)] * 2 + [Backend(250, 2)]),
         Row("one answers 500 at once", 20, [Backend(200)] * 2 + [FAILS]),
@@ -75,6 +79,7 @@ class Service:
         self.port, self.name = 8000 + 10 * number, f"s{number}.example.com"
         self.file = self.server.dir / folder / f"{number}.conf"
         self.client, self.target = hosts.nodes[0], (VIP, self.port)
+        self.more_clients = []
         for i, b in enumerate(row.backends):
             self.server.spawn(f"backend-{self.port + i}", [
                 QUEUE_LOAD, "serve", f"{self.server.address}:{self.port + i}", i, b.ms, b.workers, b.status])
@@ -109,12 +114,15 @@ class Service:
             s.close()
 
     def start_load(self):
-        self.load = self.client.spawn(f"load-{self.port}", [
-            QUEUE_LOAD, "ask", "%s:%d" % self.target, self.name, self.row.rate, SEED * 10000 + self.port])
+        clients = [self.client, *self.more_clients]
+        self.loads = [client.spawn(f"load-{self.port}-{i}", [
+            QUEUE_LOAD, "ask", "%s:%d" % self.target, self.name, self.row.rate // len(clients),
+            SEED * 10000 + self.port + 100 * i]) for i, client in enumerate(clients)]
 
     def figures(self, begin, end):
-        assert self.load.running, self.load.output()[-200:]
-        lines = (line.split() for line in self.load.output().splitlines()[:-1])
+        for load in self.loads:
+            assert load.running, load.output()[-200:]
+        lines = (line.split() for load in self.loads for line in load.output().splitlines()[:-1])
         done = [(float(at) - begin, float(took), int(by)) for at, took, by in lines if begin <= float(at) < end]
         times, counts = sorted(took for _, took, _ in done), collections.Counter(by for *_, by in done)
         text = "shares" + "".join(f" {100 * counts[i] / len(done):4.1f}" for i in range(len(self.row.backends))) + " %"
@@ -131,11 +139,15 @@ class Service:
 
 def start_vips(hosts, rows):
     services = [Service(hosts, number, row, "services") for number, row in enumerate(rows)]
-    hosts.start(hosts.nodes[1], kernel="none")
+    first, server, *more_clients = hosts.nodes
+    hosts.start(server, kernel="none")
     time.sleep(3)
-    hosts.start(hosts.nodes[0])
-    hosts.wait_working(hosts.nodes[0], len(rows))
+    for client in first, *more_clients:
+        hosts.start(client)
+    for client in first, *more_clients:
+        hosts.wait_working(client, len(rows))
     for service in services:
+        service.more_clients = more_clients
         service.open_idle()
     return services
 
@@ -164,8 +176,8 @@ def start_sites(hosts, rows):
     return services
 
 
-def compare(rows, start, warm_up, cool_down):
-    with beside.side_by_side(CONTENDERS, 2, lambda hosts: start(hosts, rows)) as services:
+def compare(rows, start, warm_up, cool_down, n_clients=1, contenders=CONTENDERS):
+    with beside.side_by_side(contenders, 1 + n_clients, lambda hosts: start(hosts, rows)) as services:
         every = [service for own in services.values() for service in own]
         for service in every:
             service.start_load()
@@ -177,19 +189,22 @@ def compare(rows, start, warm_up, cool_down):
         time.sleep(60 + cool_down)
         for i, row in enumerate(rows):
             print(f"{row.name}; {row.rate} a second")
-            for contender in CONTENDERS:
+            for contender in contenders:
                 print(f"  {contender:13} {services[contender][i].figures(begin, begin + 60)}")
 
 
 class Many:
-    """100 VIPs of three backends. A guest cannot keep them all so busy that one backend counts as slow. So a new weight
-    starts the steering here, which sends the kernel more commands than a slow backend does."""
+    """100 VIPs of three backends. The first backend of each needs 3 s for a request."""
     N = 100
 
     def __init__(self, hosts):
         self.client, self.server = hosts.nodes
+        self.waiting = set()
         for port in range(9000, 9000 + 3 * self.N, 15):
-            self.server.spawn(f"web-{port}", [HELLOWORLD, *(w for i in range(15) for w in ("-listen", f":{port + i}"))])
+            words = (word for i in range(15) if i % 3 for word in ("-listen", f":{port + i}"))
+            self.server.spawn(f"web-{port}", [HELLOWORLD, *words])
+        for port in range(9000, 9000 + 3 * self.N, 3):
+            self.server.spawn(f"slow-{port}", [QUEUE_LOAD, "serve", f":{port}", 0, 3000, 10, 200])
         hosts.start(self.server, self.services(1), kernel="none")
         time.sleep(5)
         hosts.start(self.client)
@@ -199,27 +214,47 @@ class Many:
         return "".join(f"[b{i}]\nvip = {VIP}:{1 + i // 3}\nport = {9000 + i}\nweight = {weight if i % 3 else 1}\n"
                        for i in range(3 * self.N))
 
-    def connect_to_all(self):
+    def connect_to_all(self, asks):
+        """With `asks`, each connection stays open until its request is answered."""
         with inside(self.client.netns):
             for port in range(1, self.N + 1):
-                socket.create_connection((VIP, port), 30).close()
+                s = socket.create_connection((VIP, port), 30)
+                if asks:
+                    s.sendall(b"GET /100 HTTP/1.1\r\n\r\n")
+                    self.waiting.add(s)
+                else:
+                    s.close()
+                self.close_answered()
+
+    def close_answered(self):
+        for s in select.select(self.waiting, [], [], 0)[0]:
+            s.recv(999)
+            s.close()
+            self.waiting.remove(s)
 
     def counts(self):
         return (usage.Sample([self.client.vipd]).seconds, len(self.client.vipd.output().splitlines()),
                 len(self.client.vipctl("events", "--all", json=False).stdout.splitlines()))
 
 
+def use(sides, seconds, asks):
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        for many in sides:
+            many.connect_to_all(asks)
+        time.sleep(0.8)
+
+
 def measure_cost():
+    slow = "each with a slow backend"
     with beside.side_by_side([THIS, LAST], 2, Many) as sides:
-        for state, weight in ("idle", 1), ("in use", 1), ("in use, after a new weight", 2):
+        for state, weight in ("idle", 1), ("in use", 1), (slow, 1), ("in use, after a new weight", 2):
+            used = sides.values() if state != "idle" else ()
             for many in sides.values():
                 (many.server.dir / "services/all.conf").write_text(many.services(weight))
-            time.sleep(10)
+            use(used, 60 if state == slow else 10, asks=state == slow)
             before, began = {name: many.counts() for name, many in sides.items()}, time.monotonic()
-            while time.monotonic() < began + 30:
-                for many in sides.values() if state != "idle" else ():
-                    many.connect_to_all()
-                time.sleep(0.8)
+            use(used, 30, asks=state == slow)
             took = time.monotonic() - began
             print(f"{Many.N} VIPs, {state}")
             for name, many in sides.items():
@@ -232,6 +267,8 @@ def measure_cost():
 PARTS = {
     # IPVS counts a connection for 120 s.
     "unequal": lambda: compare(ROWS["unequal"], start_vips, 135, 5),
+    # A guest is too slow for a second cluster of this size.
+    "twelve": lambda: compare(ROWS["twelve"], start_vips, 60, 5, n_clients=12, contenders=(THIS, HAPROXY)),
     "healthy": lambda: compare(ROWS["healthy"], start_vips, 135, 5),
     "sites": lambda: compare(ROWS["sites"], start_sites, 5, 50),
     "restarts": lambda: balance_restarts.compare(CONTENDERS, start_haproxy),
