@@ -9,5 +9,5 @@ diskshim = shared_module('diskshim', 'diskshim.c', name_prefix: '')
 clockshim = shared_module('clockshim', 'clockshim.c', name_prefix: '')
 # Says whether vipd initialises libsodium before it starts threads.
 threadshim = shared_module('threadshim', 'threadshim.c', name_prefix: '', dependencies: dep_sodium)
-# Makes a reload of HAProxy slow, or lets it fail.
-reloadshim = shared_module('reloadshim', 'reloadshim.c', name_prefix: '')
+# Makes a reload of HAProxy slow, or lets it fail. HAProxy loads this module, and has no sanitizer's runtime.
+reloadshim = shared_module('reloadshim', 'reloadshim.c', name_prefix: '', c_args: '-fno-sanitize=all', link_args: '-fno-sanitize=all')
