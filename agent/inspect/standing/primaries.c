@@ -313,7 +313,7 @@ static struct primary_trouble describe_full_standby(const char *server)
 	return (struct primary_trouble){"primary-unclear",
 		xasprintf(
 			"could miss a failover, and reads may fail: %s has had no free connection "
-			"slot for 30 s or more, apart from short moments",
+			"slot for 30 s or more, apart from pauses of under 10 s",
 			server),
 		xstrdup("find the clients that hold the connections, or raise the server's limit"),
 		.is_warning = true};
@@ -365,7 +365,7 @@ static struct primary_trouble describe_full(const struct trouble_context *t)
 {
 	return (struct primary_trouble){"primary-full",
 		xasprintf("refuses new clients: its primary %s has had no free connection slot for "
-			  "30 s or more, apart from short moments",
+			  "30 s or more, apart from pauses of under 10 s",
 			t->holder),
 		xstrdup("find the clients that hold the connections, or raise the server's limit. "
 			"The server keeps the name, and open connections go on")};
