@@ -88,6 +88,9 @@ static const struct {
 	{"Kernel-library incompatibility", -EPROTONOSUPPORT},
 	{"Kernel support", -EPROTONOSUPPORT},
 	{"does not support", -EPROTONOSUPPORT},
+	{"ipset protocol error", -EPROTONOSUPPORT},
+	{"set type not supported", -EPROTONOSUPPORT},
+	{"maximal number of sets", -ENOSPC},
 };
 
 /* What the session reports as an errno; clears the report. */
@@ -156,6 +159,8 @@ static int open_reader(struct ipset_socket *s)
 	return batch_init(&s->batch, mnl_socket_get_fd(s->reader), 1);
 }
 
+static int set_exists(struct ipset_socket *s, const struct set_spec *spec);
+
 int ipset_socket_open(struct ipset_socket **ret)
 {
 	struct ipset_socket *s = calloc(1, sizeof(*s));
@@ -168,6 +173,9 @@ int ipset_socket_open(struct ipset_socket **ret)
 	pthread_mutex_unlock(&libipset_lock);
 	if (!r)
 		r = open_reader(s);
+	/* A kernel that refuses the reader's protocol fails here, where the caller can name ipset as the cause. */
+	if (!r && set_exists(s, &set_specs[0]) == -EPROTONOSUPPORT)
+		r = -EPROTONOSUPPORT;
 	if (r < 0) {
 		ipset_socket_free(s);
 		return r;
@@ -276,6 +284,14 @@ static int on_listing(void *userdata, const struct nlmsghdr *message)
 	return ipset_parse_listing(message, userdata);
 }
 
+/* ipset has error numbers of its own, for which strerror() has no words. */
+static int to_errno(int error)
+{
+	if (error == -IPSET_ERR_PROTOCOL)
+		return -EPROTONOSUPPORT;
+	return error <= -IPSET_ERR_PRIVATE ? -EPROTO : error;
+}
+
 /* Lists one set; with `headers_only`, without its entries. -ENOENT if there is none. */
 static int list_set(struct ipset_socket *s, const struct set_spec *spec, bool headers_only,
 	struct ipset_listing *l)
@@ -289,14 +305,15 @@ static int list_set(struct ipset_socket *s, const struct set_spec *spec, bool he
 	h->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP | NLM_F_ACK;
 	nfg->nfgen_family = spec->family;
 	nfg->version = NFNETLINK_V0;
-	mnl_attr_put_u8(h, IPSET_ATTR_PROTOCOL, IPSET_PROTOCOL);
+	/* Linux before 5.0 knows only the oldest protocol, and later kernels accept it too. */
+	mnl_attr_put_u8(h, IPSET_ATTR_PROTOCOL, IPSET_PROTOCOL_MIN);
 	mnl_attr_put_strz(h, IPSET_ATTR_SETNAME, spec->name);
 	if (headers_only)
 		mnl_attr_put_u32(
 			h, IPSET_ATTR_FLAGS | NLA_F_NET_BYTEORDER, htonl(IPSET_FLAG_LIST_HEADER));
 	l->family = spec->family;
 	l->has_ports = spec->has_ports;
-	return batch_request(&s->batch, h, on_listing, l);
+	return to_errno(batch_request(&s->batch, h, on_listing, l));
 }
 
 int ipset_read(struct ipset_socket *s, struct kernel_state *state)
@@ -328,6 +345,19 @@ static int set_exists(struct ipset_socket *s, const struct set_spec *spec)
 	return l.right_type ? 1 : -EEXIST;
 }
 
+/* The host's program ipset may be older than our library, and it can list no set while one has a revision that it does
+ * not know. vipd needs nothing that later revisions add. begin_create() has marked those that the kernel lacks. */
+static int choose_oldest_revision(struct ipset_session *session, const struct set_spec *spec)
+{
+	const struct ipset_type *oldest = NULL;
+
+	for (const struct ipset_type *t = ipset_types(); t; t = t->next)
+		if (!strcmp(t->name, spec->type) && t->kernel_check != IPSET_KERNEL_MISMATCH &&
+			(!oldest || t->revision < oldest->revision))
+			oldest = t;
+	return oldest ? set_data(session, IPSET_OPT_TYPE, oldest) : -EPROTONOSUPPORT;
+}
+
 static int create_set(struct ipset_socket *s, const struct set_spec *spec)
 {
 	const uint32_t hash_size = IPSET_HASH_SIZE, max_entries = IPSET_MAX_ENTRIES;
@@ -335,6 +365,8 @@ static int create_set(struct ipset_socket *s, const struct set_spec *spec)
 
 	pthread_mutex_lock(&libipset_lock);
 	r = begin_create(s->session, spec);
+	if (!r)
+		r = choose_oldest_revision(s->session, spec);
 	if (!r && (set_data(s->session, IPSET_OPT_HASHSIZE, &hash_size) < 0 ||
 			  set_data(s->session, IPSET_OPT_MAXELEM, &max_entries) < 0 ||
 			  ipset_cmd(s->session, IPSET_CMD_CREATE, 0) < 0))

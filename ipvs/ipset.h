@@ -20,7 +20,7 @@
 struct ipset_socket;
 
 /* Connects in the calling thread's network namespace. 0; -EPROTONOSUPPORT if the kernel has
- * no ipset or not these types; -EPERM; ... */
+ * no ipset, or not these types or our protocol; -EPERM; ... */
 int ipset_socket_open(struct ipset_socket **ret);
 struct ipset_socket *ipset_socket_free(struct ipset_socket *s); /* takes NULL; returns NULL */
 

@@ -250,8 +250,9 @@ static int write_what_works(struct ruleset *r, struct nft_rules *rules)
 	error = write_rules(r, rules);
 	r->lacks_answers = error == 0;
 	if (r->lacks_answers)
-		log_warning("firewall: nftables lacks dup or fib here; a container of this node "
-			    "may get no answers from itself, or from one on another bridge");
+		log_warning("firewall: nftables lacks dup or fib here, or Linux is older than 5.1; "
+			    "a container of this node may get no answers from itself, or from one "
+			    "on another bridge");
 	return error;
 }
 

@@ -4,7 +4,12 @@
  *
  *   HOSTSHIM_CLOCK=N    the time of day is N seconds ahead
  *   HOSTSHIM_NO_DUMMY=1 the kernel lacks the module dummy: it is asked for a kind of link that does not exist
+ *   HOSTSHIM_IPSET=N    the kernel refuses each protocol of ipset above N; Linux before 5.0 has 6. This is only for vipd's
+ *                       own requests, because libipset asks the kernel for its protocol
  */
+#include <linux/netfilter/ipset/ip_set.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netlink.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -42,7 +47,31 @@ ssize_t sendto(
 	return syscall(SYS_sendto, fd, bytes, n, flags, to, to_len);
 }
 
+/* Every kernel refuses the protocol 0, with the error that an old one has for a new protocol. */
+static void limit_ipset_protocol(int fd, void *bytes, size_t n, long newest)
+{
+	struct ipset_request {
+		struct nlmsghdr header;
+		struct nfgenmsg netfilter;
+		struct nlattr first;
+		unsigned char protocol;
+	} *request = bytes;
+	int family = 0, protocol = 0;
+	socklen_t size = sizeof(int);
+
+	getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &family, &size);
+	getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size);
+	if (family == AF_NETLINK && protocol == NETLINK_NETFILTER && n >= sizeof(*request) &&
+		NFNL_SUBSYS_ID(request->header.nlmsg_type) == NFNL_SUBSYS_IPSET &&
+		request->first.nla_type == IPSET_ATTR_PROTOCOL && request->protocol > newest)
+		request->protocol = 0;
+}
+
 ssize_t send(int fd, const void *bytes, size_t n, int flags)
 {
+	const char *newest = getenv("HOSTSHIM_IPSET");
+
+	if (newest)
+		limit_ipset_protocol(fd, (void *)bytes, n, strtol(newest, NULL, 10));
 	return sendto(fd, bytes, n, flags, NULL, 0);
 }

@@ -12,5 +12,5 @@ endforeach
 
 # Ends vipd after so many netlink messages: see the head of the file.
 shared_module('killshim', 'killshim.c', name_prefix: '')
-# A wrong clock, and a missing module.
+# A wrong clock, a missing module, and an old ipset.
 shared_module('hostshim', 'hostshim.c', name_prefix: '')

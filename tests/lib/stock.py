@@ -5,7 +5,7 @@ import re
 import socket
 import time
 
-from cluster import wait_until
+from cluster import BUILD, wait_until
 from namespace import inside
 
 REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -15,6 +15,11 @@ def own_tables(node):
     """{"ip vipd": its text} of vipd's tables in nftables."""
     text = node.run("nft --stateless list ruleset", check=False).stdout
     return {m[1]: m[0] for m in re.finditer(r"^table (\S+ vipd\S*) \{.*?^\}", text, re.M | re.S)}
+
+
+def with_ipset_protocol(newest):
+    """The beginning of a command, under which vipd meets a kernel that has no later protocol of ipset."""
+    return ["env", f"LD_PRELOAD={BUILD}/tests/kernel/hostshim.so", f"HOSTSHIM_IPSET={newest}"]
 
 
 def start_with_iptables(node, **options):

@@ -149,6 +149,18 @@ static void find_wrong_public(const struct daemon *d, struct problems *to)
 		problem_add(to, NULL, "close_public names %s, but no link has that name", link);
 }
 
+/* init and join set close_public on every host, so only one with a public link has a problem. */
+static void find_open_public(const struct daemon *d, struct problems *to)
+{
+	const struct ruleset *rules = d->forwarding.ruleset;
+
+	if (d->config->close_public.on && *d->node.public_link && rules &&
+		!ruleset_uses_nftables(rules))
+		problem_add(to, NULL,
+			"close_public does not close %s, because nftables does not work here",
+			d->node.public_link);
+}
+
 const struct problem_kind kinds_of_kernel[] = {
 	{"flushed", "kernel", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_TOLD, find_flushed,
 		"vipctl flush has removed all VIPs", "vipctl resume"},
@@ -166,6 +178,10 @@ const struct problem_kind kinds_of_kernel[] = {
 	{"public-link", "rules", SEVERITY_WARNING, PROBLEM_TOLD, find_wrong_public,
 		"close_public names a wrong link",
 		"name the outer link in vipd.conf as ip -brief link shows it, and restart vipd"},
+	{"public-open", "rules", SEVERITY_WARNING, PROBLEM_TOLD, find_open_public,
+		"close_public closes nothing without nftables",
+		"boot Linux 4.18 or later with the module nf_tables; or close the link with your "
+		"firewall, and set close_public = no"},
 	{"containers-blocked", "rules", SEVERITY_WARNING, PROBLEM_TOLD, find_blocked,
 		"the host's firewall drops connections from containers to VIPs",
 		"accept them as incoming connections (docs/operate/hosts.md, Firewalls)"},
