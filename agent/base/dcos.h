@@ -9,6 +9,9 @@
 /* dcos-net answers names at the addresses of this link. */
 #define DCOS_DNS_LINK "spartan"
 
+/* vipd-migrate and the manual steps keep dcos-l4lb out of the kernel with this file. */
+#define DCOS_OFF_SWITCH "/opt/mesosphere/etc/dcos-net.config.d/vipd.config"
+
 #define DCOS_ACTIVE_FIX "vipd-migrate take (docs/start/migration.md)"
 #define DCOS_ADDRESS_FIX "vipd-migrate check names the cause, such as a second spelling of the name"
 /* DC/OS overwrites /etc/resolv.conf, and dcos-net cannot forward the names of tasks to vipd. */

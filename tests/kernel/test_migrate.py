@@ -9,18 +9,19 @@ import threading
 import time
 
 import pytest
-from cluster import HELLOWORLD, REPO, Cluster, has_iptables, ip, wait_until
+from cluster import HELLOWORLD, REPO, VIPD, Cluster, has_iptables, ip, wait_until
 from container import Container
 from dcos import SUFFIX, DcosNode
 from endpoints import endpoint
 from namespace import inside
-from stock import REQUEST
+from releases import LAST_VIPD
+from stock import REQUEST, with_ipset_protocol
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT, which DC/OS needs")
 
 N_BACKENDS, MAPPED = 8, "172.17.0.3"
 WEB = "tcp", "11.225.36.193", 80
-OLD_KERNEL = ["setarch", "--uname-2.6"]  # vipd then uses iptables.
+OLD_KERNEL = ["setarch", "--uname-2.6"]  # vipd then uses iptables, as without nftables.
 TRACK = "ip6tables -A FORWARD -m conntrack --ctstate NEW"
 # Without a rule that spares VIPs, the mapping of the host's port 80 would capture them all.
 NETWORK = f"""set -e; sysctl -qw net.ipv6.conf.all.forwarding=1; ip addr add fd00:bb::1/64 dev docker0 nodad
@@ -166,7 +167,7 @@ def problems(dcos):
 @pytest.mark.parametrize("rules, n_more", [
     ("nftables", 0), ("iptables", 0), pytest.param("nftables", 1000, marks=pytest.mark.long)])
 def test_a_round_trip_loses_nothing(rules, n_more):
-    with under_dcos_l4lb(under=OLD_KERNEL * (rules == "iptables")) as dcos:
+    with under_dcos_l4lb(under=OLD_KERNEL if rules == "iptables" else with_ipset_protocol(6)) as dcos:
         for first in range(0, n_more, 20):
             dcos.node.cluster.deploy(f"/many{first}", {f"VIP_{i}": f"/n{first + i}:80" for i in range(20)},
                                      command=False)
@@ -280,6 +281,70 @@ def test_check_passes_what_would_not_hurt(dcos):
     dcos.restart_vipd()
     assert "table is not complete" in dcos.migrate("take", 1)
     assert_with_dcos(dcos, kernel)
+
+
+def host_of(dcos):
+    """What the trial of the kernel must not touch."""
+    sysctls = dcos.node.run("sysctl -a -r 'conntrack_(max|buckets)|vs.(expire|conntrack)'").stdout
+    return kernel_of(dcos), sysctls, dcos.conf.read_text(), dcos.node.status()["pid"]
+
+
+def test_check_tries_the_kernel(dcos):
+    before = host_of(dcos)
+    assert "vipd agrees" in dcos.migrate("check")
+    done = dcos.run(*OLD_KERNEL, REPO / "tools/vipd-migrate", "take")
+    assert done.returncode == 1 and "PROBLEM  vipd needs Linux 4.18, and this is 2.6" in done.stdout, done
+    dcos.install_vipd(*with_ipset_protocol(5), VIPD)
+    said = dcos.migrate("take", 1)
+    assert re.search("PROBLEM .*ipset.*Protocol not supported", said) and "nothing was changed" in said, said
+    assert host_of(dcos) == before and dcos.net.manager_runs and not dcos.off_switch.exists()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("vipd, fault, error", [
+    (VIPD, "HOSTSHIM_NO_DUMMY=1", "dummy"),
+    pytest.param(LAST_VIPD, "HOSTSHIM_IPSET=6", "4097", marks=pytest.mark.skipif(not LAST_VIPD, reason="needs 0.8.0"))],
+    ids=["no module", "0.8.0"])
+def test_a_vipd_that_cannot_program_the_kernel_gets_no_node(dcos, vipd, fault, error):
+    dcos.install_vipd(*with_ipset_protocol(7), fault, vipd)
+    dcos.restart_vipd()
+    kernel = kernel_of(dcos)
+    said = dcos.migrate("take", 1)
+    assert re.search(f"PROBLEM .*{error}", said), said
+    assert_with_dcos(dcos, kernel)
+
+
+@pytest.mark.parametrize("fault", [
+    "kernel", pytest.param("program", marks=pytest.mark.long), pytest.param("settings", marks=pytest.mark.long)])
+def test_back_finishes_when_vipd_does_not_start(dcos, fault):
+    kernel, settings, evaluate = kernel_of(dcos), dcos.conf.read_text(), dcos.net.evaluate
+
+    def break_vipd_after_the_check(code):
+        if "enable_networking, false" in code:
+            dcos.install_vipd(*{"kernel": [*with_ipset_protocol(5), VIPD], "program": ["/no/such/library"],
+                                "settings": [VIPD]}[fault])
+            dcos.conf.write_text(dcos.conf.read_text() + "\nno_such_setting = 1\n" * (fault == "settings"))
+        return evaluate(code)
+
+    dcos.net.evaluate = break_vipd_after_the_check
+    with losing_nothing(dcos):
+        for _ in range(2):
+            said = dcos.migrate("take", 1)
+            assert said.endswith("run vipd-migrate back\n"), said
+        done = dcos.run(REPO / "tools/vipd-migrate", "back")
+        assert done.returncode == 0 and done.stdout.endswith("This node now uses dcos-l4lb.\n"), done
+    assert dcos.net.manager_runs and not dcos.off_switch.exists() and kernel_of(dcos) == kernel
+    assert set(settings.splitlines()) <= set(dcos.conf.read_text().splitlines())
+
+
+def test_status_warns_of_an_unfinished_move(dcos):
+    assert "dcos-unfinished" not in problems(dcos)
+    dcos.off_switch.touch()
+    dcos.net.evaluate("enable_networking, false")
+    assert problems(dcos)["dcos-unfinished"]["severity"] == "warning"
+    assert "vipd-migrate take" in dcos.node.vipctl("status", json=False, check=False).stdout.splitlines()[0]
+    dcos.migrate("take")
+    assert "dcos-unfinished" not in problems(dcos)
 
 
 def test_back_asks_waits_for_drains_and_restores_the_weights(tmp_path):

@@ -6,6 +6,7 @@ The stand-in runs no Erlang: it knows each expression of vipd-migrate by a word 
 import contextlib
 import ipaddress
 import select
+import shlex
 import socket
 import struct
 import threading
@@ -127,7 +128,7 @@ class DcosNet:
 
 
 class DcosNode(contextlib.ExitStack):
-    """vipd has the guide's vipd.conf. With `under`, it and vipd-migrate run under that command."""
+    """vipd has the guide's vipd.conf. With `under`, each vipd runs under that command."""
 
     def __init__(self, node, under=(), **settings):
         super().__init__()
@@ -139,6 +140,7 @@ class DcosNode(contextlib.ExitStack):
         for name in "systemctl", "dcos-net-env":
             (self.programs / name).write_text(ASK)
             (self.programs / name).chmod(0o755)
+        self.install_vipd(*under, VIPD)
         (node.dir / "resolv.conf").write_text(f"nameserver {RESOLVER}\n")
         (node.dir / "nsswitch.conf").write_text("hosts: dns\n")
         guide = (REPO / "docs/start/migration.md").read_text().split("# cat >/etc/vipd/vipd.conf\n")[1].split("\n# ")[0]
@@ -147,8 +149,8 @@ class DcosNode(contextlib.ExitStack):
         self.conf.write_text(guide + "".join(f"\n{key} = {value}" for key, value in settings.items()))
         files = node.spawn("files", ["unshare", "--mount", "sh", "-c", OWN_FILES, node.dir])
         wait_until(lambda: "ready" in files.output(), "the node has its own files")
-        self.within = ["nsenter", f"--mount=/proc/{files.pid}/ns/mnt", *under, "env",
-                       f"PATH={self.programs}:{BUILD}/agent:{BUILD}/tools:/usr/sbin:/usr/bin"]
+        self.within = ["nsenter", f"--mount=/proc/{files.pid}/ns/mnt", "env",
+                       f"PATH={self.programs}:{BUILD}/tools:/usr/sbin:/usr/bin"]
         node.run(UNIT)
         with inside(node.netns):
             self.control = self.enter_context(socket.create_server(CONTROL))
@@ -160,6 +162,11 @@ class DcosNode(contextlib.ExitStack):
             thread.start()
             self.callback(thread.join)
         self.callback(self.ended.set)
+
+    def install_vipd(self, *command):
+        """From now on, the program vipd of this node runs that command."""
+        (self.programs / "vipd").write_text(f'#!/bin/sh\nexec {shlex.join(map(str, command))} "$@"\n')
+        (self.programs / "vipd").chmod(0o755)
 
     def _serve_names(self):
         while not self.ended.is_set():
@@ -181,16 +188,20 @@ class DcosNode(contextlib.ExitStack):
         if command.startswith("dcos-net-env eval "):
             return f"0 {self.net.evaluate(command)}"
         if command == "systemctl restart vipd":
-            self.restart_vipd()
-            return 0
+            try:
+                self.restart_vipd()
+            except RuntimeError:  # It has ended.
+                self.node.vipd = None
+            return 0 if self.node.vipd else 1
         active = {"vipd": self.node.vipd, "systemd-resolved": self.resolved_runs}
         return 0 if active.get(command.removeprefix("systemctl --quiet is-active ")) else 3
 
     def restart_vipd(self):
         if self.node.vipd:
             self.node.stop_vipd()
-        self.node.vipd = self.node.spawn(f"vipd-{self.node.name}", [*self.within, VIPD])
+        self.node.vipd = self.node.spawn(f"vipd-{self.node.name}", [*self.within, "vipd"])
         self.node.vipd.wait_listening(self.node.socket)
+        wait_until(self.node._vipd_answers, "vipd answers")
 
     def learn(self, n_backends):
         """dcos-net hears of the tasks that vipd has, as soon as these are so many."""

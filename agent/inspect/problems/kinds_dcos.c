@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* Detects conflicts between vipd and dcos-net, the network daemon of DC/OS, which keeps running on the same node. */
+#include <unistd.h>
+
 #include "agent/base/arena.h"
 #include "agent/base/dcos.h"
 #include "agent/dns/dcos_names.h"
@@ -19,6 +21,17 @@ static void find_active(const struct daemon *d, struct problems *to)
 		"its link " DCOS_L4LB_LINK " has %zu of the routes to VIPs; "
 		"an upgrade or a reconfiguration of DC/OS starts it again",
 		n);
+}
+
+static void find_unfinished(const struct daemon *d, struct problems *to)
+{
+	struct problem *p;
+
+	if (!d->config->observe || access(DCOS_OFF_SWITCH, F_OK) < 0)
+		return;
+	p = problem_add(to, NULL,
+		"neither dcos-l4lb nor vipd follows the tasks: run vipd-migrate take, or back");
+	p->evidence = "vipd runs with kernel = none, and " DCOS_OFF_SWITCH " turns dcos-l4lb off";
 }
 
 static void find_other_answers(const struct daemon *d, struct problems *to)
@@ -45,6 +58,9 @@ static void find_other_answers(const struct daemon *d, struct problems *to)
 const struct problem_kind kinds_of_dcos[] = {
 	{"dcos-active", "kernel", SEVERITY_WARNING, PROBLEM_TOLD, find_active,
 		"dcos-l4lb is active beside vipd", DCOS_ACTIVE_FIX},
+	{"dcos-unfinished", "kernel", SEVERITY_WARNING, PROBLEM_TOLD, find_unfinished,
+		"the move from dcos-l4lb is not finished",
+		"vipd-migrate take, or vipd-migrate back (docs/start/migration.md)"},
 	{"name-differs", "names", SEVERITY_WARNING, PROBLEM_TOLD, find_other_answers,
 		"a name resolves to another address than its VIP has", DCOS_ADDRESS_FIX},
 	{0},
