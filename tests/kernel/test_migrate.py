@@ -337,6 +337,19 @@ def test_back_finishes_when_vipd_does_not_start(dcos, fault):
     assert set(settings.splitlines()) <= set(dcos.conf.read_text().splitlines())
 
 
+@pytest.mark.long
+def test_back_finishes_when_vipd_breaks_after_the_move(dcos):
+    dcos.migrate("take")
+    wait_until(lambda: not dcos.node.status()["firewall"]["protecting"], "no client has a VIP's address", 90)
+    dcos.node.stop_vipd()
+    dcos.install_vipd("/no/such/library")
+    done = dcos.run(REPO / "tools/vipd-migrate", "back")
+    assert done.returncode == 0 and "vipd cannot flush" in done.stdout, done
+    assert "vipd" not in dcos.node.run("nft list tables; ip link").stdout
+    with losing_nothing(dcos):
+        assert dcos.net.manager_runs
+
+
 def test_status_warns_of_an_unfinished_move(dcos):
     assert "dcos-unfinished" not in problems(dcos)
     dcos.off_switch.touch()
