@@ -3,10 +3,13 @@
 """How many connections each backend gets, and how long clients wait: with this tree, the last release, and HAProxy's
 leastconn. The three run at the same time, each with backends of its own, and get the same requests.
 
-    bench_balance.py [PART]...      as root; the parts are unequal, healthy, twelve, sites, restarts and cost
+    bench_balance.py [PART]...      as root; the parts are unequal, healthy, twelve, sites, restarts,
+                                    cost and site-cost
 
 VIPD_SEED chooses the requests. VIPD_OLD names the vipd of the last release."""
 import collections
+import concurrent.futures
+import json
 import os
 import select
 import socket
@@ -264,6 +267,52 @@ def measure_cost():
                       f"{lines} lines of log, {events} events")
 
 
+class ManySites:
+    """100 sites with the same three servers. They are copies of the first, because each `expose` waits for a reload."""
+    N = 100
+
+    def __init__(self, hosts):
+        self.sites = sites = Sites(hosts).start(program=hosts.vipd)
+        Service(hosts, 0, Row("", 0, [Backend(5)] * 3), "offers")
+        hosts.wait_working(sites.private, 1)
+        sites.expose(f"{VIP}:8000", "s0.example.com")
+        pool = sites.private.vipctl("pool", "show", "public")
+        routes = [frontend.get("linkBackend", {}).get("map") for frontend in pool["haproxy"]["frontends"]]
+        for entries in filter(None, [pool["haproxy"]["backends"], *routes]):
+            entries[:] = [json.loads(json.dumps(entries[0]).replace("s0.", f"s{i}.")) for i in range(self.N)]
+        (hosts.dir / "pool.json").write_text(json.dumps(pool))
+        sites.vipctl("pool", "update", hosts.dir / "pool.json", status=None)
+        time.sleep(15)
+
+    def visit(self, seconds):
+        """Each site gets about one request a second."""
+        end = time.monotonic() + seconds
+        with self.sites.connect(host="s0.example.com") as s:
+            while time.monotonic() < end:
+                for i in range(self.N):
+                    s.sendall(f"GET /10 HTTP/1.1\r\nHost: s{i}.example.com\r\n\r\n".encode())
+                    assert b" 200 " in s.recv(4000)
+                    time.sleep(0.007)
+
+    def measure(self, work):
+        vipd = self.sites.public.vipd
+        work(5)
+        before, n_lines = [usage.Sample([p]) for p in (vipd, self.sites.haproxy)], len(vipd.output().splitlines())
+        work(30)
+        own, proxy = (usage.Sample([p]).percent_since(then) for p, then in zip((vipd, self.sites.haproxy), before))
+        n_lines = len(vipd.output().splitlines()) - n_lines
+        return f"vipd {own:.2f} % of a core, HAProxy {proxy:.2f} %, {n_lines} lines of log"
+
+
+def measure_site_cost():
+    with beside.side_by_side([THIS, LAST], 2, ManySites) as sides, concurrent.futures.ThreadPoolExecutor() as pool:
+        for state in "idle", "busy":
+            results = [pool.submit(s.measure, s.visit if state == "busy" else time.sleep) for s in sides.values()]
+            print(f"{ManySites.N} sites, {state}")
+            for name, result in zip(sides, results):
+                print(f"  {name:13} {result.result()}")
+
+
 PARTS = {
     # IPVS counts a connection for 120 s.
     "unequal": lambda: compare(ROWS["unequal"], start_vips, 135, 5),
@@ -272,7 +321,8 @@ PARTS = {
     "healthy": lambda: compare(ROWS["healthy"], start_vips, 135, 5),
     "sites": lambda: compare(ROWS["sites"], start_sites, 5, 50),
     "restarts": lambda: balance_restarts.compare(CONTENDERS, start_haproxy),
-    "cost": measure_cost}
+    "cost": measure_cost,
+    "site-cost": measure_site_cost}
 
 
 def main(parts):
@@ -280,7 +330,7 @@ def main(parts):
         return __doc__
     if len(parts) != 1:
         return max(subprocess.run([sys.executable, __file__, part]).returncode for part in parts or PARTS)
-    beside.enter(kernel="native" if parts == ["sites"] else None)
+    beside.enter(kernel="native" if parts[0] in ("sites", "site-cost") else None)
     print(f"== {parts[0]}, VIPD_SEED={SEED}")
     PARTS[parts[0]]()
 
