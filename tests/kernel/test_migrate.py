@@ -291,7 +291,10 @@ def host_of(dcos):
 
 def test_check_tries_the_kernel(dcos):
     before = host_of(dcos)
-    assert "vipd agrees" in dcos.migrate("check")
+    odd = dcos.node.dir / ("a long # name " * 9)
+    odd.mkdir()
+    done = dcos.run("env", f"--chdir={odd.parent}", f"TMPDIR={odd.name}", REPO / "tools/vipd-migrate", "check")
+    assert done.returncode == 0 and "can program this kernel" in done.stdout and not list(odd.iterdir()), done
     done = dcos.run(*OLD_KERNEL, REPO / "tools/vipd-migrate", "take")
     assert done.returncode == 1 and "PROBLEM  vipd needs Linux 4.18, and this is 2.6" in done.stdout, done
     dcos.install_vipd(*with_ipset_protocol(5), VIPD)
@@ -338,11 +341,12 @@ def test_back_finishes_when_vipd_does_not_start(dcos, fault):
 
 
 @pytest.mark.long
-def test_back_finishes_when_vipd_breaks_after_the_move(dcos):
+@pytest.mark.parametrize("program", ["/no/such/library", "false"])
+def test_back_finishes_when_vipd_breaks_after_the_move(dcos, program):
     dcos.migrate("take")
     wait_until(lambda: not dcos.node.status()["firewall"]["protecting"], "no client has a VIP's address", 90)
     dcos.node.stop_vipd()
-    dcos.install_vipd("/no/such/library")
+    dcos.install_vipd(program)
     done = dcos.run(REPO / "tools/vipd-migrate", "back")
     assert done.returncode == 0 and "vipd cannot flush" in done.stdout, done
     assert "vipd" not in dcos.node.run("nft list tables; ip link").stdout
