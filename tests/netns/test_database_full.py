@@ -122,6 +122,19 @@ def wait_session(host):
     wait_until(lambda: "by its session" in host.vipd.output() and not problems(host), "vipd has a session", 90)
 
 
+def stop_when_full(filler, gets_in):
+    """A check that runs beside vipd's session has a slot for a moment. If the filler stopped then, that slot would stay
+    free."""
+    def stays_full():
+        refusals = filler.output().count("full")
+        filler.send(signal.SIGCONT)
+        wait_until(lambda: filler.output().count("full") >= refusals + 3, "the filler is refused again", 60)
+        filler.send(signal.SIGSTOP)
+        time.sleep(1)
+        return not gets_in()
+    wait_until(stays_full, "no client gets in", 60)
+
+
 @pytest.mark.parametrize("kind", [pytest.param(Postgres, marks=needs(Postgres))] + [
     pytest.param(kind, marks=[needs(kind), pytest.mark.long]) for kind in (Redis, MariaDB, MySQL)])
 def test_a_primary_fills_up_while_vipd_has_a_slot(hosts, kind):
@@ -133,8 +146,7 @@ def test_a_primary_fills_up_while_vipd_has_a_slot(hosts, kind):
     wait_session(a)
     began = time.monotonic()
     with full_slots(a, db.port, db.FILL) as filler:
-        filler.send(signal.SIGSTOP)
-        assert not gets_in()
+        stop_when_full(filler, gets_in)
         wait_until(lambda: problems(a) == {"db": "primary-full"}, "status has the problem", 100, 1)
         assert time.monotonic() - began > 30 and a.api("/v1/primaries")[0]["holder"]
         status, text = says(a, "why", "db")
@@ -163,7 +175,7 @@ def test_the_slot_for_root_stays_free(hosts):
 @needs(Redis)
 def test_a_full_standby_is_a_warning(hosts):
     a, b = hosts
-    db, _ = start_small(b, Redis)
+    db, gets_in = start_small(b, Redis)
     db.start(a)
     db.follow(b, a)
     key = a.cluster.new_key()
@@ -171,7 +183,7 @@ def test_a_full_standby_is_a_warning(hosts):
         watch_primary(host, db, contacts=a.address, key_file=key)
     wait_session(b)
     with full_slots(b, db.port, db.FILL) as filler:
-        filler.send(signal.SIGSTOP)
+        stop_when_full(filler, gets_in)
         wait_until(lambda: "no free connection slot for 30 s" in says(a, "status")[1], "status says so", 100, 1)
         assert problems(a) == {"db": "primary-unclear"}
         filler.kill()
@@ -186,7 +198,7 @@ def test_one_free_slot_is_no_problem(hosts):
     watch_primary(a, db)
     wait_session(a)
     with full_slots(a, db.port, db.FILL) as filler:
-        filler.send(signal.SIGSTOP)
+        stop_when_full(filler, gets_in)
         db.sql(a, "select pg_terminate_backend(min(pid)) from pg_stat_activity where usename = 'app'")
         for _ in range(45):
             time.sleep(1)
