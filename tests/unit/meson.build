@@ -101,6 +101,7 @@ unit_tests = {
   'pool_reports': dep_balancer,
   'report_fields': dep_ingress,
   'pool_tasks': dep_mesos,
+  'password': [dep_ingress, dep_crypt],
   'pool': dep_ingress,
   'select': dep_ingress,
   'slots': dep_ingress,

@@ -176,6 +176,7 @@ static void assert_granted(const char *expected, const char *key, const char *va
 #define WISH(text) "lb.@F/a:0 {" text "}\n"
 #define TASK_A "a.00000001-52cf-11e8-9c2d-fa7ae01bbebc: "
 #define WITHHELD "; the port is not published\n"
+#define HASH "$5$salt$kpa26zwgX83BPSR8d7w93OIXbFt/d3UOTZaAu5vsTM6"
 #define HOST "HAPROXY_0_VHOST", "a.org"
 #define ROUTE "\"routes\":[\"a.org/\"]"
 
@@ -210,8 +211,8 @@ static void test_labels(void **state)
 	assert_granted(WISH(ROUTE ",\"backend\":{\"allow\":[\"10.0.0.0/8\",\"::1\"]}"), HOST,
 		"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL", "10.0.0.0/8 ::1");
 	assert_granted(WISH(ROUTE ",\"backend\":{\"auth\":{\"realm\":\"r\",\"user\":\"u\","
-				  "\"password\":\"$5$salt$hash\"}}"),
-		HOST, "HAPROXY_0_AUTH", "r:u:$5$salt$hash");
+				  "\"password\":\"" HASH "\"}}"),
+		HOST, "HAPROXY_0_AUTH", "r:u:" HASH);
 	assert_granted("", HOST, "HAPROXY_0_ENABLED", "false");
 	assert_granted(TASK_A
 		"HAPROXY_0_GROUP=internal has no effect: no pool has it in haproxyGroups\n",
@@ -240,8 +241,11 @@ static void test_mistakes(void **state)
 	assert_granted(TASK_A "HAPROXY_0_AUTH=r:u:$6$rounds=999999999$a$b is not REALM:USER:HASH "
 			      "with a hash of mkpasswd -m sha-256 or the like" WITHHELD,
 		HOST, "HAPROXY_0_AUTH", "r:u:$6$rounds=999999999$a$b");
+	assert_granted(TASK_A "HAPROXY_0_AUTH=r:u:$5$salt$cut is not REALM:USER:HASH "
+			      "with a hash of mkpasswd -m sha-256 or the like" WITHHELD,
+		HOST, "HAPROXY_0_AUTH", "r:u:$5$salt$cut");
 	assert_granted(TASK_A "HAPROXY_0_MODE=tcp cannot ask for a password" WITHHELD,
-		"HAPROXY_0_AUTH", "r:u:$5$salt$hash", NULL, NULL);
+		"HAPROXY_0_AUTH", "r:u:" HASH, NULL, NULL);
 	assert_granted(TASK_A
 		"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL=everybody is no network\n" WISH(
 			ROUTE ",\"backend\":{\"allow\":[\"255.255.255.255\"]}"),
@@ -686,7 +690,7 @@ static void test_oldest_colour_leads(void **state)
 	c.tell_tasks = true;
 	COLOUR(&c, "shop-blue", 2, "web", "HAPROXY_DEPLOYMENT_STARTED_AT", "2020-01-01T10:00:00");
 	COLOUR(&c, "shop-green", 1, "web", "HAPROXY_DEPLOYMENT_STARTED_AT", "2020-01-02T09:00:00",
-		"HAPROXY_0_AUTH", "r:u:$5$salt$hash");
+		"HAPROXY_0_AUTH", "r:u:" HASH);
 	assert_non_null(strstr(grant_next(&c),
 		"port 0 waits until /shop-blue is gone, which restricts access in another way\n"));
 	assert_non_null(strstr(c.text, SHOP " at 10.0.0.2:31000\n"));

@@ -13,12 +13,11 @@
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
 #include "agent/ingress/labels/templates.h"
+#include "agent/ingress/pool/password.h"
 
 #define HOST_MAX 253
 #define PATH_MAX_BYTES 200
 #define TEXT_MAX 200
-/* Each request with a password costs HAProxy so many rounds of SHA. 5,000 are usual. */
-#define ROUNDS_MAX 10000
 
 struct reading {
 	struct arena *arena;
@@ -293,14 +292,12 @@ static const char *take_outer_path(struct reading *r, const char *value)
 /* "$5$rounds=5000$salt$hash": what crypt() makes of a password. */
 static bool is_hash(const char *text)
 {
-	const char *rounds = strstr(text, "$rounds=");
-
 	if (strlen(text) > TEXT_MAX || !consists_of(text, strlen(text), "$./="))
 		return false;
 	if (strncmp(text, "$1$", 3) != 0 && strncmp(text, "$5$", 3) != 0 &&
 		strncmp(text, "$6$", 3) != 0)
 		return false;
-	return !rounds || strtoul(rounds + 8, NULL, 10) <= ROUNDS_MAX;
+	return !password_find_flaw(text);
 }
 
 /* REALM:USER:HASH */
