@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/instance.h"
 
+#include <stdio.h>
+
 #include "agent/ingress/vips.h"
 
 /* A pool's version that HAProxy has refused is not tried again for this time, because each try can stop all ports of
@@ -15,6 +17,7 @@ void instance_done(struct instance *i)
 	free(i->error);
 	free(i->hosts);
 	free(i->vips);
+	free(i->logins);
 	free((char *)i->routers.entry_points);
 	free((char *)i->routers.middlewares);
 	free(i->refusal);
@@ -35,6 +38,19 @@ static struct router_policy copy_policy(const struct router_policy *p)
 		copy_of(p->entry_points), copy_of(p->middlewares), p->has_https, p->is_behind_tls};
 }
 
+static char *list_logins(const struct pool *p)
+{
+	char *text;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	for (size_t k = 0; k < p->haproxy->n_backends; k++)
+		if (p->haproxy->backends[k].auth)
+			fprintf(out, "\n%s\n", p->haproxy->backends[k].name);
+	fclose(out);
+	return text;
+}
+
 void instance_take_vips(struct instance *i, const struct pool *p)
 {
 	instance_set(&i->vips, vips_of_pool(p));
@@ -42,6 +58,14 @@ void instance_take_vips(struct instance *i, const struct pool *p)
 	free((char *)i->routers.entry_points);
 	free((char *)i->routers.middlewares);
 	i->routers = copy_policy(&p->routers);
+	instance_set(&i->logins, list_logins(p));
+}
+
+bool instance_has_login(const struct instance *i, const char *backend)
+{
+	AUTO_FREE char *line = xasprintf("\n%s\n", backend);
+
+	return i->logins && strstr(i->logins, line);
 }
 
 struct instance instance_copy(const struct instance *i)
@@ -50,6 +74,7 @@ struct instance instance_copy(const struct instance *i)
 		.text = copy_of(i->text),
 		.next = copy_of(i->next),
 		.vips = copy_of(i->vips),
+		.logins = copy_of(i->logins),
 		.publishes = i->publishes,
 		.routers = copy_policy(&i->routers),
 		.relieved = i->relieved,

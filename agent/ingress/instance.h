@@ -62,6 +62,8 @@ struct instance {
 	unsigned int publishes;
 	/* Which of Traefik's routers the latest document may publish. The instance owns the strings. */
 	struct router_policy routers;
+	/* The backends of the latest document that ask for a password. A line break stands before and after each name. */
+	char *logins;
 };
 
 #define INSTANCE_ABSENT "HAProxy does not run; start it: systemctl start vipd-ingress"
@@ -71,8 +73,9 @@ struct instance {
 #define INSTANCE_OFFLINE "it cannot serve visitors at the pool's address"
 
 void instance_done(struct instance *i);
-/* Sets `vips`, `publishes` and `routers` from `p`, the pool's latest document. */
+/* Sets `vips`, `publishes`, `routers` and `logins` from `p`, the pool's latest document. */
 void instance_take_vips(struct instance *i, const struct pool *p);
+bool instance_has_login(const struct instance *i, const char *backend);
 /* Copies the fields that a job needs. The job finds out the others anew. */
 struct instance instance_copy(const struct instance *i);
 /* Returns whether this node may take `address`: HAProxy serves the pool there, and lacks no port of a primary. */

@@ -25,6 +25,7 @@ static void test_a_backend(void **state)
 	assert_int_equal(b.n_errors, 11);
 	assert_int_equal(b.n_servers, 3); /* two, and one that is a backup */
 	assert_int_equal(b.n_below_5xx, 3);
+	assert_int_equal(b.n_4xx, 1);
 }
 
 static void test_runs_of_errors(void **state)
@@ -47,9 +48,26 @@ static void test_runs_of_errors(void **state)
 			.n_below_5xx = samples[i].n_below_5xx};
 
 		statistics_follow(&b, &last);
-		assert_int_equal(statistics_has_only_errors(&b), samples[i].has_only_errors);
+		assert_int_equal(statistics_has_only_errors(&b, false), samples[i].has_only_errors);
 		last = b;
 	}
+}
+
+/* Each visitor of a site with a login first gets a 401 from HAProxy. */
+static void test_a_login_hides_no_errors(void **state)
+{
+	struct backend_statistics last = {.n_servers = 1}, b = last;
+
+	for (int i = 0; i < 2; i++) {
+		b.n_below_5xx = b.n_4xx = b.n_5xx = last.n_5xx + 10;
+		statistics_follow(&b, &last);
+		last = b;
+	}
+	assert_true(statistics_has_only_errors(&b, true));
+	assert_false(statistics_has_only_errors(&b, false));
+	b.n_below_5xx++;
+	statistics_follow(&b, &last);
+	assert_false(statistics_has_only_errors(&b, true));
 }
 
 static void test_other_lines(void **state)
@@ -103,6 +121,7 @@ int main(void)
 		cmocka_unit_test(test_a_backend),
 		cmocka_unit_test(test_a_server),
 		cmocka_unit_test(test_runs_of_errors),
+		cmocka_unit_test(test_a_login_hides_no_errors),
 		cmocka_unit_test(test_other_lines),
 	};
 

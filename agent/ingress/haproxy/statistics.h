@@ -18,10 +18,13 @@ struct backend_statistics {
 	uint64_t n_requests, n_errors; /* since HAProxy has reloaded; connections, if it is TCP */
 	uint64_t n_servers;            /* that are up */
 	uint64_t n_5xx, n_below_5xx;   /* answers by HTTP, since HAProxy has reloaded */
+	uint64_t n_4xx;                /* This is a part of `n_below_5xx`. */
 	/* The answers of 5xx since the last other one, in how many samples they came, and how many have had none since. */
 	struct error_run {
 		uint64_t n_answers, n_samples, n_quiet;
 	} run;
+	/* A backend with a login has this run instead. An answer of 4xx does not end it, since HAProxy counts its own 401. */
+	struct error_run run_with_login;
 };
 
 /* Backends that are shown; the others are left out. */
@@ -38,10 +41,10 @@ const struct backend_statistics *statistics_get(const struct statistics *s, size
 /* Reads one line of HAProxy's answer, and changes it. False: it is about no backend of a pool. The strings are those of
  * the line. Pure. */
 bool statistics_parse(char *line, struct backend_statistics *ret);
-/* Sets b->run, from the same backend's last sample. Pure. */
+/* Sets both runs of `b`, from the same backend's last sample. Pure. */
 void statistics_follow(struct backend_statistics *b, const struct backend_statistics *last);
 /* Whether it has servers, and yet has answered only with 5xx for a while. */
-bool statistics_has_only_errors(const struct backend_statistics *b);
+bool statistics_has_only_errors(const struct backend_statistics *b, bool has_login);
 
 /* This command lists the servers (4) of all proxies, except those that are down or switched off. */
 #define STATISTICS_OF_SERVERS "show stat -1 4 -1 up"
