@@ -14,22 +14,23 @@
 #include "agent/table/vip_label.h"
 #include "agent/traefik/traefik.h"
 
-/* Returns the TCP VIP with this port that is called NAME.SUFFIX, or just NAME if `suffix` is NULL. IPv4 is preferred.
+/* Returns the VIP with this port and protocol that is called NAME.SUFFIX, or just NAME if `suffix` is NULL. IPv4 is preferred.
  * Returns NULL if there is none. */
-static const struct vip *find_named(
-	const struct vip_table *t, const char *name, const char *suffix, uint16_t port)
+static const struct vip *find_named(const struct vip_table *t, const char *name, const char *suffix,
+	uint16_t port, uint8_t protocol)
 {
 	AUTO_FREE char *whole = xasprintf("%s%s%s", name, suffix ? "." : "", str_or(suffix, ""));
 	const struct vip *found = NULL;
 
 	for (const struct vip *v = t->vips; v < t->vips + t->n_vips; v++)
-		if (v->key.port == port && v->key.protocol == IPPROTO_TCP && v->name &&
+		if (v->key.port == port && v->key.protocol == protocol && v->name &&
 			strcmp(v->name, whole) == 0 && (!found || v->key.address.family == AF_INET))
 			found = v;
 	return found;
 }
 
-const struct vip *vips_find(const struct vip_table *table, const char *zone, const char *text)
+static const struct vip *find(
+	const struct vip_table *table, const char *zone, const char *text, uint8_t protocol)
 {
 	char name[NAMES_MAX + 1];
 	struct vip_label label;
@@ -41,13 +42,23 @@ const struct vip *vips_find(const struct vip_table *table, const char *zone, con
 	if (label.address.family)
 		return vip_table_find(table, &(struct service_key){.address = label.address,
 						     .port = label.port,
-						     .protocol = IPPROTO_TCP});
+						     .protocol = protocol});
 	if (names_mangle(text, label.n_name, name, sizeof(name)) <= 0)
 		return NULL;
-	v = find_named(table, name, NULL, label.port);
+	v = find_named(table, name, NULL, label.port, protocol);
 	if (!v && zone)
-		v = find_named(table, name, zone, label.port);
-	return v ? v : find_named(table, name, NAMES_SUFFIX, label.port);
+		v = find_named(table, name, zone, label.port, protocol);
+	return v ? v : find_named(table, name, NAMES_SUFFIX, label.port, protocol);
+}
+
+const struct vip *vips_find(const struct vip_table *table, const char *zone, const char *text)
+{
+	return find(table, zone, text, IPPROTO_TCP);
+}
+
+bool vips_have_udp(const struct vip_table *table, const char *zone, const char *text)
+{
+	return find(table, zone, text, IPPROTO_UDP) != NULL;
 }
 
 char *vips_of_pool(const struct pool *p)

@@ -13,6 +13,8 @@
  * has a whole name or an address. A name in the services' `zone` is preferred to a task's, and IPv4 to IPv6. `table`
  * and `zone` may be NULL. */
 const struct vip *vips_find(const struct vip_table *table, const char *zone, const char *text);
+/* Returns whether `text` names a UDP VIP, which no pool can serve. */
+bool vips_have_udp(const struct vip_table *table, const char *zone, const char *text);
 
 /* Returns a line "GROUP VIP" for each service of the pool that names a VIP, or NULL if none does. GROUP is the name of
  * the service's group of servers in HAProxy. Caller frees. */

@@ -69,6 +69,9 @@ benchmark('failing-cost', python, args: [files('bench_failing.py'), '--cost'],
 # A site beside Caddy; two minutes.
 benchmark('https', python, args: [files('bench_https.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 600)
+# What a site's login costs; 40 s.
+benchmark('login', python, args: [files('bench_login.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 300)
 # Clients outside the cluster; a minute.
 benchmark('ingress', python, args: [files('bench_ingress.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 300)

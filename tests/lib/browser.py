@@ -32,10 +32,12 @@ class Failure(AssertionError):
 
 
 class Browser:
-    def __init__(self, directory, netns=None, timeout=30):
+    def __init__(self, directory, netns=None, timeout=30, options=()):
         self.timeout = timeout
         self.complaints = []  # what the console would show in red or yellow
         self.failed = []  # URLs that could not be loaded
+        self.prompts = []  # The origin and the realm of each question for a password.
+        self._login = None
         self._number = 0
         self._buffer = b""
         self._session = None
@@ -52,7 +54,7 @@ class Browser:
 
         self.log = pathlib.Path(directory) / "chromium.log"
         command = (["nsenter", f"--net=/run/netns/{netns}"] if netns else []) + [
-            CHROMIUM, *OPTIONS, f"--user-data-dir={directory}/chromium", "about:blank"]
+            CHROMIUM, *OPTIONS, *options, f"--user-data-dir={directory}/chromium", "about:blank"]
         environment = {**os.environ, "HOME": str(directory), "DBUS_SESSION_BUS_ADDRESS": "disabled:"}
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment,
@@ -110,14 +112,22 @@ class Browser:
             self.failed = [u for u in self.failed if u != params["request"]["url"]]
         elif method == "Network.loadingFailed" and not params.get("canceled"):
             self.failed.append(params.get("errorText"))
+        elif method == "Fetch.requestPaused":
+            self._send("Fetch.continueRequest", requestId=params["requestId"])
+        elif method == "Fetch.authRequired":
+            self.prompts.append((params["authChallenge"]["origin"], params["authChallenge"]["realm"]))
+            self._send("Fetch.continueWithAuth", requestId=params["requestId"], authChallengeResponse=self._login)
 
-    def call(self, method, **params):
+    def _send(self, method, **params):
         self._number += 1
-        number = self._number
-        message = {"id": number, "method": method, "params": params}
+        message = {"id": self._number, "method": method, "params": params}
         if self._session:
             message["sessionId"] = self._session
         os.write(self._out, json.dumps(message).encode() + b"\0")
+        return self._number
+
+    def call(self, method, **params):
+        number = self._send(method, **params)
         deadline = time.monotonic() + self.timeout
         while True:
             answer = self._receive(deadline)
@@ -129,6 +139,11 @@ class Browser:
                 return answer["result"]
 
     # What a test does
+
+    def log_in(self, user, password):
+        """From now on, answers the browser's questions for a password."""
+        self._login = {"response": "ProvideCredentials", "username": user, "password": password}
+        self.call("Fetch.enable", handleAuthRequests=True)
 
     def open(self, url):
         self.call("Page.navigate", url=url)

@@ -2,11 +2,13 @@
 """A public node with sites of `vipctl expose`, a private node with their applications, and a client without vipd."""
 import collections
 import contextlib
+import copy
 import datetime
 import json
 import os
 import pwd
 import re
+import shutil
 import socket
 import ssl
 
@@ -63,6 +65,7 @@ class Signer:
 
 class Sites:
     """/etc/vipd/secrets of the public node is `secrets`. It has `wild.pem`, for *.example.com, and `root.pem`."""
+    suffix = ""  # The names of the public node's logs end with this.
 
     def __init__(self, cluster):
         self.cluster, self.client, (self.public, self.private) = cluster, cluster.master, cluster.nodes[:2]
@@ -76,11 +79,12 @@ class Sites:
         make_autocert(self.public, self.folder)
 
     def _options(self, node):
-        return dict(kernel="none", masters=None, key_file=self.key, contacts=self.public.address, ipv6="no",
+        return dict(kernel="none", masters=None, key_file=self.key, contacts=self.cluster.nodes[0].address, ipv6="no",
                     offers_dir=node.dir / "offers")
 
     def _spawn_public(self, name, command):
-        return self.public.spawn(name, ["unshare", "--mount", "sh", "-c", OWN_ETC, self.public.dir, *command])
+        return self.public.spawn(name + self.suffix,
+                                 ["unshare", "--mount", "sh", "-c", OWN_ETC, self.public.dir, *command])
 
     def start_public(self, program=VIPD, **options):
         node = self.public
@@ -90,12 +94,29 @@ class Sites:
     def start(self, **options):
         self.start_public(**options)
         self.private.start_vipd(**self._options(self.private))
+        self._start_haproxy()
+        self.cluster.wait_members([self.public, self.private])
+        return self
+
+    def _start_haproxy(self):
         wait_until((self.folder / "config" / "global.cfg").exists, "vipd has written HAProxy's configuration")
         self.haproxy = self._spawn_public("haproxy", [
             "haproxy", "-W", "-S", f"{self.folder}/master.sock,mode,600", "-f", self.folder / "config"])
         self.haproxy.wait_listening(self.folder / "haproxy.sock")
-        self.cluster.wait_members([self.public, self.private])
-        return self
+
+    def add_public(self, node, program=VIPD):
+        """Starts a second public node with the same secrets, and returns a Sites whose `public` is that node."""
+        other = copy.copy(self)
+        other.public, other.folder, other.secrets = node, node.dir / "ingress", node.dir / "secrets"
+        other.suffix = "-2"
+        for folder in other.folder, node.dir / "etc":
+            folder.mkdir()
+        shutil.copytree(self.secrets, other.secrets)
+        make_autocert(node, other.folder)
+        other.start_public(program)
+        other._start_haproxy()
+        self.cluster.wait_members([self.public, self.private, node])
+        return other
 
     def run_app(self, name, port, *more):
         """tests/standin/site_server.py as the VIP NAME:PORT."""
@@ -105,16 +126,16 @@ class Sites:
         self.vipctl("offer", f"{name}:{port}", f"--dir={self.private.dir}/offers")
         return app
 
-    def vipctl(self, *args, status=0, node=None):
+    def vipctl(self, *args, status=0, node=None, input=None):
         node = node or self.private
-        done = node.run([VIPCTL, f"--socket={node.socket}", *args], check=False, timeout=150)
+        done = node.run([VIPCTL, f"--socket={node.socket}", *args], check=False, timeout=150, input=input)
         said = " ".join((done.stdout + done.stderr).split())
         assert status is None or done.returncode == status, said
         return said
 
-    def expose(self, vip, site, *options, status=0):
+    def expose(self, vip, site, *options, status=0, input=None):
         return self.vipctl("expose", *[vip] * bool(vip), "--https", site, "--certificate=wild.pem", *options,
-                           status=status)
+                           status=status, input=input)
 
     def curl(self, url, *options, at=None, node=None, seconds=20, input=None):
         """A path is one of SHOP. `headers` are the lines of all answers and trailers, in lower case."""

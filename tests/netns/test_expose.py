@@ -396,6 +396,27 @@ def test_every_form_warns_of_a_missing_vip_runs_twice_and_is_undone(node):
     assert vipctl(node, "unexpose", SHOP.upper()).startswith("deleted public")
 
 
+def test_it_says_that_udp_is_left_out(node):
+    (node.dir / "udp.conf").write_text("[both]\nvip = db:90\nprotocol = udp\n[only]\nvip = time:123\nprotocol = udp\n")
+    wait_until(lambda: "time.vip" in str(node.vipctl("vips")), "it has the VIPs")
+    for port, vip in enumerate(["db:90", "time:123", "web:80"], 81):
+        said = " ".join(vipctl(node, "expose", vip, f"--on=0.0.0.0:{port}").split())
+        assert ("outside clients get only TCP" in said) == (vip != "web:80")
+    (node.dir / "udp.conf").unlink()
+    wait_until(lambda: "time.vip" not in str(node.vipctl("vips")), "the VIPs have gone")
+
+
+def test_trusted_proxies_need_a_site(node):
+    assert "no site is exposed yet" in vipctl(node, "expose", "--trusted-proxies=10.0.8.0/24", status=1)
+    assert not documents(node)
+    expose_name(node, SHOP)
+    before = documents(node)
+    vipctl(node, "expose", "--trusted-proxies", "10.0.8.0/24")
+    assert documents(node) == {"public": before["public"] | {"trustedProxies": ["10.0.8.0/24"]}}
+    vipctl(node, "expose", "--trusted-proxies=none")
+    assert documents(node) == before
+
+
 def test_names_share_one_address(node):
     expose_name(node, SHOP, "--address=10.0.0.99/24")
     assert "10.0.0.99/24 stops answering" in expose_name(node, SHOP, f"--address={ADDRESS}/32")

@@ -1,10 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""`vipctl why URL` tells HAProxy from another program at its port, and takes no CDN or renewal for one."""
+"""`vipctl why URL` tells HAProxy from another program at its port, and takes no CDN or renewal for one. It
+also finds a load balancer in front that the pool does not trust."""
 import pytest
 from cluster import REPO, VIPCTL, listening_ports, wait_until
 from sites import DAY, SHOP, Sites
 
 FOREIGN = "Problem: another program answers at port 443 of"
+FRONT = """listen front
+    mode http
+    bind :443 ssl crt {}
+    http-request set-header X-Forwarded-Proto https
+    server public {}:80
+"""
 
 
 @pytest.fixture
@@ -66,6 +73,19 @@ def test_a_nat_rule_takes_only_the_address_in_dns(sites):
 def test_a_cdn_in_front_is_no_other_program(sites):
     start_proxy(sites, sites.client, 443)
     assert why(sites, resolves_to=sites.client.address).endswith("OK")
+
+
+def test_a_load_balancer_that_is_not_trusted_makes_a_circle(sites):
+    file = sites.client.dir / "front.cfg"
+    file.write_text(FRONT.format(sites.secrets / "wild.pem", sites.public.address))
+    front = sites.client.spawn("front", ["haproxy", "-db", "-f", file])
+    wait_until(lambda: 443 in listening_ports(front.pid), "the load balancer listens")
+    said = why(sites, resolves_to=sites.client.address, status=1)
+    assert "redirects in a circle" in said and "vipctl expose --trusted-proxies=NETS" in said
+    for verb in "updated", "unchanged":
+        assert sites.vipctl("expose", f"--trusted-proxies={sites.client.address}").startswith(verb)
+    assert why(sites, resolves_to=sites.client.address).endswith("OK")
+    assert sites.seen("/", at=sites.client)["app"] == "web"
 
 
 def ask_until_renewed(sites, host, renew):

@@ -10,7 +10,7 @@ import types
 import pytest
 import sites as world
 from authority import Authority
-from cluster import Cluster, wait_until
+from cluster import REPO, Cluster, listening_ports, wait_until
 from optional import needs
 from public import reloads
 from sites import DAY, SHOP
@@ -382,6 +382,17 @@ def test_a_version_that_haproxy_refuses_stays_a_problem(sites):
         assert "timeout" in sites.vipctl("pool", "status", "wrong", status=None)
         time.sleep(0.2)
     sites.vipctl("pool", "delete", "wrong")
+
+
+def test_expose_prints_why_the_vip_is_down(sites):
+    app = sites.private.spawn("local", ["/usr/bin/python3", REPO / "tests/standin/site_server.py", "local",
+                                        "127.0.0.1", 3400])
+    wait_until(lambda: 3400 in listening_ports(app.pid), "the application listens")
+    sites.vipctl("offer", "local:3400", f"--dir={sites.private.dir}/offers", status=None)
+    wait_until(lambda: "127.0.0.1" in sites.vipctl("why", "local", status=None), "vipd knows the cause")
+    said = sites.expose("local:3400", "local.example.com", status=1)
+    assert "127.0.0.1" in said and "--grpc" not in said
+    sites.vipctl("unexpose", "local.example.com")
 
 
 def test_mistakes_in_the_options(sites):

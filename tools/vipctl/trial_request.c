@@ -19,7 +19,7 @@ static const struct page {
 	enum trial_outcome outcome;
 	const char *meaning;
 } pages[] = {
-	{401, "You need a valid user and password", TRIAL_REFUSED, "the site asks for a password"},
+	{401, "You need a valid user and password", TRIAL_LOGIN, "the site asks for a password"},
 	{403, "Request forbidden by administrative rules", TRIAL_REFUSED,
 		"this node is not in the allowed networks"},
 	{404, HAPROXY_NO_SITE, TRIAL_FAILED, "HAProxy does not have the site"},

@@ -23,6 +23,7 @@ enum trial_outcome {
 	TRIAL_ANSWERED, /* The application has answered, and no outcome below applies. */
 	/* HAProxy denies this node access, so nothing is known about the application. */
 	TRIAL_REFUSED,
+	TRIAL_LOGIN,     /* HAProxy asks for a password, with the same result. */
 	TRIAL_UNREACHED, /* No connection could be made. */
 	TRIAL_FAILED,
 	/* The remaining outcomes occur only with `as_browser`. */

@@ -26,7 +26,7 @@ static inline const char *option_value(const char *word, const char *name, const
 struct own_option {
 	const char *form, *help;
 };
-#define OWN_OPTIONS_MAX 13
+#define OWN_OPTIONS_MAX 15
 
 /* The help, the man page and the completion are of this table, or checked against it. */
 struct command {

@@ -25,6 +25,8 @@
 #include "tools/vipctl/expose/arguments.h"
 #include "tools/vipctl/expose/exposure_options.h"
 #include "tools/vipctl/expose/list.h"
+#include "tools/vipctl/expose/login.h"
+#include "tools/vipctl/expose/remarks.h"
 #include "tools/vipctl/expose/wait.h"
 #include "vipctl.h"
 
@@ -312,6 +314,9 @@ static int run_request(const struct options *o, const struct expose_request *r)
 		fprintf(stderr, "%s leads to %s, which %s.\n", entrance, r->entrance.vip,
 			r->entrance.options.proxy_protocol ? "must read the PROXY protocol"
 							   : "sees a public node as its client");
+	if (ready)
+		(void)remark_cause(o, r->entrance.vip);
+	remark_left_out(o, &r->entrance);
 	return status;
 }
 
@@ -381,6 +386,8 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 			printf("%s leads to %s, and http:// redirects to it.\n", url, e->vip);
 		if (e->options.allow)
 			printf("It is open only to %s.\n", e->options.allow);
+		if (e->options.login.user && !e->redirect)
+			printf("Visitors log in as %s.\n", e->options.login.user);
 		if (e->options.at[0])
 			printf("It is served only at %s; --address=all ends that.\n", destination);
 		else if (!e->redirect && !e->options.allow)
@@ -394,6 +401,11 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 		if (!e->options.at[0] && begins_private(destination))
 			puts("That address is private. For clients outside, use these nodes' "
 			     "public ones.");
+	}
+	fflush(stdout);
+	if (!taken_back) {
+		remark_left_out(o, e);
+		remark_old_nodes(o, &stored);
 	}
 	return ready ? 0 : STATUS_FAILED;
 }
@@ -426,6 +438,8 @@ static int expose(const struct options *o, struct expose_request *r)
 	struct entrance *e = &r->entrance;
 	AUTO_FREE char *whole = NULL;
 
+	if (r->action == REQUEST_PROXIES)
+		return run_request(o, r);
 	if (!e->vip)
 		return run_https(o, r, true);
 	whole = look_up_vip(o, e->vip);
@@ -439,6 +453,18 @@ static int expose(const struct options *o, struct expose_request *r)
 	return run_request(o, r);
 }
 
+/* Reads the password of --login, if there is that option. On a mistake, prints it and returns false. */
+static bool read_login(struct arena *arena, struct expose_request *r)
+{
+	struct site_login *login = &r->entrance.options.login;
+
+	if (!login->user)
+		return true;
+	r->password = login_read_password(arena, login->user);
+	login->hash = r->password ? login_hash(arena, r->password) : NULL;
+	return login->hash != NULL;
+}
+
 int run_expose(const struct options *o, int argc, char **argv)
 {
 	struct arena *arena = arena_new();
@@ -448,7 +474,7 @@ int run_expose(const struct options *o, int argc, char **argv)
 	if (!argc)
 		status = expose_list(o);
 	else if (expose_read_arguments(arena, argc, argv, &r))
-		status = expose(o, &r);
+		status = read_login(arena, &r) ? expose(o, &r) : STATUS_FAILED;
 	arena_free(arena);
 	return status;
 }

@@ -4,7 +4,8 @@
  *                               nodes whose update was lost
  *   PUT    /v1/pool?replaces=N  the document is the request's body; N is the version before, 0: there is none
  *   DELETE /v1/pool?name=NAME   with &replaces=N only if this is its version
- *   GET    /v1/pool/vip?q=VIP   the whole name of the VIP that a pool's service means by "web:80"; null: there is none
+ *   GET    /v1/pool/vip?q=VIP   the whole name of the VIP that a pool's service means by "web:80"; null: there is none. Also
+ *                               whether it has `affinity`, and whether a UDP VIP has that name
  */
 #include <errno.h>
 
@@ -15,6 +16,7 @@
 #include "agent/inspect/pool_list.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
+#include "agent/readiness/roles.h"
 
 /* ---- looking ---- */
 
@@ -69,8 +71,8 @@ void view_pools(
 void view_pool_vip(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
-	const struct vip *vip = vips_find(d->intake.table, d->config->services_zone,
-		str_or(control_argument(request, "q"), ""));
+	const char *name = str_or(control_argument(request, "q"), "");
+	const struct vip *vip = vips_find(d->intake.table, d->config->services_zone, name);
 	AUTO_FREE char *text = vip ? view_vip_text(vip) : NULL;
 	json_object *o = json_object_new_object(), *backends = json_object_new_array();
 	char endpoint[ENDPOINT_STRLEN];
@@ -82,6 +84,8 @@ void view_pool_vip(
 					&vip->backends[i].address, vip->backends[i].port, endpoint)));
 	put_string(o, "vip", text);
 	json_object_object_add(o, "backends", backends);
+	put_bool(o, "affinity", vip && vip_options_of(vip).affinity);
+	put_bool(o, "udp", vips_have_udp(d->intake.table, d->config->services_zone, name));
 	reply->body = put_to_text(o);
 }
 

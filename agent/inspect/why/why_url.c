@@ -13,6 +13,7 @@
 #include "agent/ingress/labels/deployment.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/labels/wish.h"
+#include "agent/ingress/pool/password.h"
 #include "agent/ingress/pool/pattern.h"
 #include "agent/ingress/pool/raw.h"
 #include "agent/ingress/pool/report.h"
@@ -24,6 +25,7 @@
 #include "agent/inspect/why/why_routers.h"
 #include "agent/inspect/why/why_steps.h"
 #include "agent/inspect/why/why_walk.h"
+#include "agent/readiness/roles.h"
 #include "agent/table/names.h"
 #include "agent/table/task_id.h"
 
@@ -506,6 +508,23 @@ static void check_slow_servers(struct walk *w, const struct place *p, const stru
 	}
 }
 
+static void check_affinity(struct walk *w, const struct place *p, const struct pool_backend *b)
+{
+	const struct vip *vip = b->is_exposed ? walk_tasks_of(w, p, b, 0) : NULL;
+
+	if (vip && vip_options_of(vip).affinity && !(b->rewrite->sticky && b->rewrite->sticky->enabled))
+		step(w, SEVERITY_NOTE, "to keep each with one server, expose the site with --sticky",
+			"the affinity of %s does not apply to the site's visitors", b->services[0].vip);
+}
+
+static void check_password(struct walk *w, const struct pool_backend *b)
+{
+	const char *flaw = b->auth ? password_find_flaw(b->auth->password) : NULL;
+
+	if (flaw)
+		step(w, SEVERITY_WARNING, PASSWORD_FIX, "the password of backend %s %s", b->name, flaw);
+}
+
 void walk_check_servers(struct walk *w, const struct place *p, const struct pool_backend *b)
 {
 	size_t n_usable = 0, n = 0;
@@ -530,6 +549,8 @@ void walk_check_servers(struct walk *w, const struct place *p, const struct pool
 		if (walk_tasks_of(w, p, b, i))
 			check_tasks(w, walk_tasks_of(w, p, b, i), n_usable > 0);
 	check_slow_servers(w, p, b);
+	check_affinity(w, p, b);
+	check_password(w, b);
 	if (!n && !n_usable && (w->in->without_mesos || !names_tasks))
 		step(w, SEVERITY_ERROR,
 			"check that a host offers the service, and that the pool names its VIP; "

@@ -51,6 +51,11 @@ char *entrance_text(const struct entrance *e)
 		       : xasprintf("%s%s", e->host, str_or(e->path, ""));
 }
 
+bool site_login_equal(const struct site_login *a, const struct site_login *b)
+{
+	return str_equal(a->user, b->user) && str_equal(a->hash, b->hash);
+}
+
 const char *entrance_target(const struct entrance *e)
 {
 	return str_or(e->redirect, e->vip);
@@ -271,7 +276,7 @@ static void add_name(json_object *document, const struct entrance *e)
 	put_text(b, "movedTo", e->redirect);
 	if (!e->redirect)
 		put_text(last_of(get(b, "services")), "vip", e->vip);
-	entrance_options_write(&e->options, b);
+	entrance_options_write(e, b);
 }
 
 /*
@@ -290,7 +295,7 @@ void exposure_append(json_object *document, const struct entrance *e)
 	put_text(get(f, "linkBackend"), "defaultBackend", name);
 	put_text(b, "name", name);
 	put_text(last_of(get(b, "services")), "vip", e->vip);
-	entrance_options_write(&e->options, b);
+	entrance_options_write(e, b);
 }
 
 /*
@@ -311,7 +316,7 @@ static void add_on(json_object *document, const struct entrance *e)
 	(void)split_endpoint(e->vip, &host, &port);
 	put_text(endpoint, "address", host);
 	json_object_object_add(endpoint, "port", json_object_new_int(port));
-	entrance_options_write(&e->options, b);
+	entrance_options_write(e, b);
 }
 
 static void add_labels(json_object *document, const struct exposure *x)

@@ -7,7 +7,7 @@
  */
 #include "tools/vipctl/expose/exposure.h"
 
-void entrance_options_write(const struct entrance_options *o, json_object *backend);
+void entrance_options_write(const struct entrance *e, json_object *backend);
 /* Reads the options from any backend, and skips unknown keys. The backend must outlive the
  * result. */
 struct entrance_options entrance_options_read(struct arena *arena, json_object *backend);

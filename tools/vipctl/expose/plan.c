@@ -8,6 +8,7 @@
 #include "agent/ingress/pool/report.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/expose/exposure_options.h"
+#include "tools/vipctl/expose/login.h"
 
 /* A pool (a group of HAProxy instances with one configuration) that exists, or is about to be made. */
 struct known {
@@ -314,10 +315,62 @@ static void remark_addresses(struct planner *p, const struct exposure *x, const 
 	}
 }
 
+static bool has_typed_login(const struct planner *p, const struct entrance *e)
+{
+	return e && str_equal(e->options.login.user, p->request->entrance.options.login.user) &&
+	       login_fits(p->request->password, e->options.login.hash);
+}
+
 /*
- * Adds the requested site or port to the pool, or replaces it with all its options. Only --allow, --address and
- * --certificate are inherited from the entry that has served it so far, so that a forgotten option neither opens it to
- * everybody nor drops its certificate.
+ * Chooses the login of `e`, which is not in the pool yet. A password that is typed again keeps its hash, so that a
+ * second run changes nothing, and a path with the login of its enclosing site can be removed.
+ */
+static void take_login(struct planner *p, const struct exposure *x, struct entrance *e)
+{
+	const struct entrance *old = exposure_find(x, e), *above = exposure_find_above(x, e);
+	const struct entrance *so_far = old ? old : above;
+	AUTO_FREE char *text = entrance_text(e);
+
+	if (p->request->password) {
+		if (has_typed_login(p, above))
+			e->options.login = above->options.login;
+		else if (has_typed_login(p, old))
+			e->options.login = old->options.login;
+	} else if (so_far && so_far->options.login.user && !p->request->ends_login) {
+		e->options.login = so_far->options.login;
+		remark(p, xasprintf("%s keeps the login of %s%s; --login=none ends that.", text,
+				  e->options.login.user,
+				  e->redirect ? ", though a redirect does not ask for it" : ""));
+	}
+}
+
+/* Tells the user of paths below `e` to which its restrictions do not apply. */
+static void remark_paths(struct planner *p, const struct exposure *x, const struct entrance *e)
+{
+	AUTO_FREE char *text = entrance_text(e);
+
+	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++) {
+		const struct site_login *login = &b->options.login;
+
+		if (!entrance_is_below(b, e))
+			continue;
+		if (e->options.allow && !b->options.allow)
+			remark(p, xasprintf("%s%s is open to all, although %s is not.", b->host,
+					  b->path, text));
+		if (e->options.login.user && !login->user && !b->redirect)
+			remark(p, xasprintf("%s%s asks for no password, although %s does.", b->host,
+					  b->path, text));
+		else if (login->user && (p->request->password || p->request->ends_login) &&
+			 !site_login_equal(login, &e->options.login))
+			remark(p, xasprintf("%s%s keeps its own login, with the password that it had.",
+					  b->host, b->path));
+	}
+}
+
+/*
+ * Adds the requested site or port to the pool, or replaces it with all its options. Only --allow, --login, --address
+ * and --certificate are inherited from the entry that has served it so far, so that a forgotten option neither opens
+ * it to everybody nor drops its certificate.
  */
 static void put_entrance(struct planner *p, struct known *k)
 {
@@ -339,10 +392,8 @@ static void put_entrance(struct planner *p, struct known *k)
 		remark(p, xasprintf("It keeps --certificate=%s%s.", e.options.certificate,
 				  *e.host == '*' ? "" : "; --certificate=auto ends that"));
 	}
-	for (const struct entrance *b = k->x.list; b && b < k->x.list + k->x.n; b++)
-		if (e.options.allow && !b->options.allow && entrance_is_below(b, &e))
-			remark(p, xasprintf("%s%s is open to all, although %s is not.", b->host,
-					  b->path, text));
+	take_login(p, &k->x, &e);
+	remark_paths(p, &k->x, &e);
 	if (old)
 		remark_dropped(p, old, &e);
 	exposure_put(&k->x, &e);
@@ -382,22 +433,52 @@ static void drop_idle_address(struct planner *p, struct known *k)
 }
 
 /*
- * Returns whether the site `exact` opens a path to all clients that the wildcard site `wild` restricts by --allow. That
- * can happen because an exact host name wins over a wildcard.
+ * Returns whether the site `exact` gets the requests for the path of the wildcard site `wild`, at its own host name.
+ * That can happen because an exact host name wins over a wildcard.
  */
-static bool bypasses_allow(
-	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
+static bool hides(const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
 {
 	const struct entrance there = {.host = exact->host, .path = wild->path};
 
-	return *wild->host == '*' && wild->options.allow && !exact->options.allow &&
+	return *wild->host == '*' && *exact->host != '*' &&
 	       str_equal(strchrnul(exact->host, '.'), wild->host + 1) &&
 	       (exposure_find(x, &there) ?: exposure_find_above(x, &there)) == exact;
 }
 
+static bool bypasses_allow(
+	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
+{
+	return wild->options.allow && !exact->options.allow && hides(x, exact, wild);
+}
+
+static bool bypasses_login(
+	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
+{
+	return wild->options.login.user &&
+	       !site_login_equal(&exact->options.login, &wild->options.login) && hides(x, exact, wild);
+}
+
+/* Refuses a new site that would bypass a wildcard's --login, unless the user has given that option. */
+static bool check_wildcard_logins(
+	struct planner *p, const struct exposure *x, const struct entrance *e, bool is_new)
+{
+	bool has_chosen = p->request->password || p->request->ends_login;
+
+	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++)
+		if (is_new && !has_chosen && bypasses_login(x, e, b))
+			return refuse(p,
+				xasprintf("this would open %s%s, past the --login of %s%s.\n"
+					  "Expose that path first, or add --login=USER or --login=none.",
+					e->host, str_or(b->path, ""), b->host, str_or(b->path, "")));
+		else if (bypasses_login(x, b, e))
+			remark(p, xasprintf("%s%s does not get this login, because an exact name wins.",
+					  b->host, str_or(e->path, "")));
+	return true;
+}
+
 /*
- * Refuses a wildcard site without a certificate file, and a new site that would bypass a wildcard's --allow. Returns
- * false then. `e` must point into x->list.
+ * Refuses a wildcard site without a certificate file, and a new site that would bypass a wildcard's --allow or --login.
+ * Returns false then. `e` must point into x->list.
  */
 static bool check_wildcards(
 	struct planner *p, const struct exposure *x, const struct entrance *e, bool is_new)
@@ -417,7 +498,29 @@ static bool check_wildcards(
 		else if (bypasses_allow(x, b, e))
 			remark(p, xasprintf("%s%s stays open to all, because an exact name wins.",
 					  b->host, str_or(e->path, "")));
-	return true;
+	return check_wildcard_logins(p, x, e, is_new);
+}
+
+static void take_proxies(const struct planner *p, struct known *k)
+{
+	if (p->request->proxies)
+		k->x.proxies = *p->request->proxies ? p->request->proxies : NULL;
+}
+
+/* Plans `expose --trusted-proxies` without a site. */
+static void plan_proxies(struct planner *p)
+{
+	struct known *k = find_web_pool(p);
+
+	if (!check_web(p, k))
+		return;
+	if (!exposure_has_web(&k->x)) {
+		refuse(p, xstrdup("no site is exposed yet.\nAdd --trusted-proxies to the command for "
+				  "the first one: vipctl expose VIP:PORT --https NAME"));
+		return;
+	}
+	take_proxies(p, k);
+	finish_own_plan(p, k);
 }
 
 static void plan_name(struct planner *p)
@@ -433,8 +536,7 @@ static void plan_name(struct planner *p)
 				  *e->host == '*' ? "belongs" : "redirects", e->host));
 		return;
 	}
-	if (p->request->proxies)
-		k->x.proxies = *p->request->proxies ? p->request->proxies : NULL;
+	take_proxies(p, k);
 	old = exposure_find(&k->x, e);
 	if (old && strcmp(entrance_target(old), entrance_target(e)) != 0)
 		note_old(p, old);
@@ -535,8 +637,8 @@ static void keep_other_paths(struct planner *p, struct known *k, const struct en
 }
 
 /*
- * When a site is removed, the enclosing site `above` gets its requests. Returns that site's --allow or --address option
- * if it may admit clients that `own` keeps out, and otherwise NULL. The caller frees the text.
+ * When a site is removed, the enclosing site `above` gets its requests. Returns that site's --allow, --login or --address
+ * option if it may admit clients that `own` keeps out, and otherwise NULL. The caller frees the text.
  */
 static char *find_wider(const struct entrance_options *own, const struct entrance_options *above)
 {
@@ -545,6 +647,9 @@ static char *find_wider(const struct entrance_options *own, const struct entranc
 
 	if (own->allow && strcmp(own->allow, str_or(above->allow, "")) != 0)
 		return xasprintf("--allow=%s", str_or(above->allow, "all"));
+	if (own->login.user && !site_login_equal(&own->login, &above->login))
+		return xasprintf("--login=%s%s", str_or(above->login.user, "none"),
+			above->login.user ? ", with that site's password" : "");
 	if (own->at[0] && strcmp(at, at_above) != 0)
 		return xasprintf("--address=%s", at_above);
 	return NULL;
@@ -641,6 +746,8 @@ struct expose_plan expose_plan(const struct expose_request *r, json_object *pool
 		plan_unexpose(&p);
 	else if (r->action == REQUEST_LABELS)
 		plan_labels(&p);
+	else if (r->action == REQUEST_PROXIES)
+		plan_proxies(&p);
 	else if (r->entrance.kind == ENTRANCE_NAME)
 		plan_name(&p);
 	else

@@ -10,7 +10,7 @@
 #include "tools/vipctl/expose/exposure.h"
 
 struct expose_request {
-	enum { REQUEST_EXPOSE, REQUEST_UNEXPOSE, REQUEST_LABELS } action;
+	enum { REQUEST_EXPOSE, REQUEST_UNEXPOSE, REQUEST_LABELS, REQUEST_PROXIES } action;
 	struct entrance entrance;
 	/* This is the VIP as the user typed it; entrance.vip may have its full name. */
 	const char *typed_vip;
@@ -22,6 +22,9 @@ struct expose_request {
 	/* The pool trusts proxies in these networks. NULL changes nothing, and "" removes all. */
 	const char *proxies;
 	bool allows_all; /* With --allow=all, the entrance drops its list of allowed networks. */
+	bool ends_login; /* With --login=none, the site no longer asks for a password. */
+	/* The user has typed this password for --login, and the entrance has a new hash of it. It may be NULL. */
+	const char *password;
 	/* With --certificate=auto, vipd orders a certificate in place of the operator's file. */
 	bool orders_certificate;
 	/* With --address=all, the entrance is no longer limited to certain addresses. */

@@ -13,6 +13,7 @@
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/distance.h"
+#include "tools/vipctl/expose/remarks.h"
 #include "tools/vipctl/pool_state.h"
 #include "tools/vipctl/trial_request.h"
 
@@ -407,6 +408,8 @@ static enum trial_outcome ask_backends(
 	enum trial_outcome outcome = TRIAL_FAILED;
 	json_object *list = get(vip, "backends");
 
+	free(*ret_text);
+	*ret_text = xstrdup("it has no usable backend");
 	for (size_t i = 0; i < get_length(list) && outcome != TRIAL_ANSWERED; i++) {
 		const char *backend = json_object_get_string(json_object_array_get_idx(list, i));
 
@@ -416,6 +419,14 @@ static enum trial_outcome ask_backends(
 			ret_text);
 	}
 	return outcome;
+}
+
+/* Returns whether vipd finds no fault on the way to the URL's servers, which includes HAProxy's checks of them. */
+static bool seems_to_work(const struct options *o, const char *url)
+{
+	AUTO_JSON json_object *list = client_get(o->socket, "/v1/why?q=", url);
+
+	return get_length(list) > 0 && get_bool(json_object_array_get_idx(list, 0), "ok");
 }
 
 /*
@@ -432,10 +443,15 @@ static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 		trial_request_send(&(struct trial_request){url, port, e->options.grpc,
 					   .allowance = distance_allowance(o->socket)},
 			ret_text);
-	/* Ask the backends instead if HAProxy denies this node, or the site's own address cannot be reached here. */
-	bool is_out = outcome == TRIAL_REFUSED || (outcome == TRIAL_UNREACHED && e->options.at[0]);
+	bool is_denied = outcome == TRIAL_REFUSED || outcome == TRIAL_LOGIN;
 
-	return is_out ? ask_backends(o, e, ret_text) : outcome;
+	/* Ask the backends instead if HAProxy denies this node, or the site's own address cannot be reached here. */
+	if (is_denied || (outcome == TRIAL_UNREACHED && e->options.at[0]))
+		outcome = ask_backends(o, e, ret_text);
+	/* A firewall may admit only the public nodes. Undoing the change for that would open the site again. */
+	if (is_denied && outcome == TRIAL_UNREACHED && seems_to_work(o, url))
+		return TRIAL_ANSWERED;
+	return outcome;
 }
 
 static void tell_authority(const struct options *o, const char *name, const char *file)
@@ -481,9 +497,10 @@ bool expose_wait_answer(
 
 	if (answers_within(o, pool, e, url, ANSWER_PATIENCE, &text))
 		return true;
-	tell_lines("%s is set up, but %s has not answered a request (%s).\n%s\nvipctl why %s "
-		   "follows the request.",
-		url, e->vip, text, hint_of(&e->options), url);
+	tell_lines("%s is set up, but %s has not answered a request (%s).", url, e->vip, text);
+	if (!remark_cause(o, e->vip))
+		tell_lines("%s", hint_of(&e->options));
+	tell_lines("vipctl why %s follows the request.", url);
 	if (e->options.backend_ca)
 		tell_authority(o, get_text(pool, "name", "?"), e->options.backend_ca);
 	return false;

@@ -21,6 +21,10 @@ void why_try_request(const char *socket, json_object *o, struct findings *found)
 	found->check = "answer";
 	if (outcome == TRIAL_ANSWERED)
 		findings_add(found, SEVERITY_OK, NULL, NULL, "a request by %s gets %s", port, text);
+	else if (outcome == TRIAL_LOGIN)
+		findings_add(found, SEVERITY_NOTE, NULL, NULL,
+			"the site asks for a password, so vipctl has not seen the backend's answer; "
+			"curl -u USER shows it");
 	else if (outcome == TRIAL_REFUSED)
 		findings_add(found, SEVERITY_WARNING, NULL, "try it from a client that may use it",
 			"it is not known whether the backend answers (%s)", text);
@@ -34,7 +38,7 @@ void why_try_request(const char *socket, json_object *o, struct findings *found)
 	else if (outcome == TRIAL_CIRCLE)
 		findings_add(found, SEVERITY_ERROR, NULL,
 			"if the application redirects to HTTPS, let it trust the header "
-			"X-Forwarded-Proto",
+			"X-Forwarded-Proto. Behind a load balancer that ends TLS, " FIX_PROXIES,
 			"the site redirects in a circle (%s)", text);
 	else
 		findings_add(found, SEVERITY_ERROR, NULL,

@@ -7,6 +7,10 @@
 #include "agent/inspect/findings.h"
 #include "tools/vipctl/doctor/facts.h"
 
+#define FIX_PROXIES                                                                           \
+	"name its networks: vipctl expose --trusted-proxies=NETS, or trustedProxies in a pool " \
+	"of your own"
+
 /* Tests whether programs can resolve a VIP's name. `names` comes from /v1/doctor. An outside DNS server may see the
  * query, so only the first call sends one, and keeps the result in `tried`. Later calls for other VIPs report only what
  * vipd knows. */

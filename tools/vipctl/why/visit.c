@@ -10,6 +10,8 @@
 #include "agent/base/sockaddr.h"
 #include "agent/ingress/acme/certificate.h"
 #include "tools/vipctl/answer.h"
+#include "tools/vipctl/expose/exposure.h"
+#include "tools/vipctl/trial_request.h"
 #include "tools/vipctl/why/trials.h"
 #include "tools/vipctl/why/visitor.h"
 
@@ -46,8 +48,24 @@ static void try_address(
 }
 
 /*
- * Checks that DNS leads the host name to the load balancers that serve it. A failure is at most a warning, because
- * visitors may use another resolver.
+ * Sends a visitor's request to the address in DNS, where a load balancer may stand in front of the pool. If that one
+ * ends TLS and is not trusted, HAProxy redirects each request to HTTPS again. Other results say nothing about the pool.
+ */
+static void try_front(const char *address, json_object *request, struct findings *found)
+{
+	AUTO_FREE char *endpoint = join_endpoint(address, (int)get_int(request, "port")), *text = NULL;
+	const struct trial_request visit = {get_text(request, "url", ""), endpoint, .as_browser = true};
+
+	if (trial_request_send(&visit, &text) == TRIAL_CIRCLE)
+		findings_add(found, SEVERITY_ERROR, NULL,
+			"if that is a load balancer that ends TLS, let it set X-Forwarded-Proto, "
+			"and " FIX_PROXIES,
+			"by %s, the site redirects in a circle (%s)", address, text);
+}
+
+/*
+ * Checks that DNS leads the host name to the load balancers that serve it. A wrong address is at most a warning,
+ * because visitors may use another resolver.
  */
 static void check_name(const char *host, json_object *request, struct findings *found)
 {
@@ -60,6 +78,7 @@ static void check_name(const char *host, json_object *request, struct findings *
 			first);
 	const struct addrinfo *list;
 	int error = visitor_look_up(host, &list);
+	char front[IP_ADDR_STRLEN] = "";
 
 	found->check = "dns";
 	if (error == EAI_NONAME || error == EAI_NODATA)
@@ -78,7 +97,11 @@ static void check_name(const char *host, json_object *request, struct findings *
 				"%s resolves to %s, which is no address of its pool or of a node "
 				"that is up and runs it",
 				host, text);
+		if (!*front && !str_equal(text, get_text(request, "address", "")))
+			ip_addr_format(&address, front);
 	}
+	if (*front)
+		try_front(front, request, found);
 }
 
 /* ---- the certificate ---- */

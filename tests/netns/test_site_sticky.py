@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Sites with `vipctl expose --sticky`, on two public nodes."""
+import contextlib
+
+import pytest
+from cluster import REPO, VIPCTL, VIPD, Cluster, listening_ports, wait_until
+from public import reloads
+from releases import LAST_VIPD
+from sites import SHOP, Sites
+
+PORTS = 3001, 3002
+
+
+@contextlib.contextmanager
+def started(second=VIPD):
+    """The VIPs chat:80 and api:80 have two servers each. `second` is the vipd of the second public node."""
+    with Cluster(nodes=3) as cluster:
+        sites = Sites(cluster).start()
+        sites.second = sites.add_public(cluster.nodes[2], second)
+        for name, offset, options in ("chat", 0, "affinity = client\n"), ("api", 10, ""):
+            for port in (p + offset for p in PORTS):
+                app = sites.apps[str(port)] = sites.private.spawn(f"app-{port}", [
+                    "/usr/bin/python3", REPO / "tests/standin/site_server.py", port, sites.private.address, port])
+                wait_until(lambda app=app, port=port: port in listening_ports(app.pid), "the server listens")
+                (sites.private.dir / f"offers/{port}.conf").write_text(
+                    f"[{name}{port}]\nvip = {name}:80\nport = {port}\n{options}")
+        wait_until(lambda: [v["usable"] for v in sites.private.api("/v1/table")] == [2, 2], "the VIPs have servers")
+        yield sites
+
+
+def visit(sites, visitor, path, at):
+    """Returns the servers that a visitor gets for GETs, and for POSTs, which take the inner hop."""
+    jar = sites.cluster.dir / visitor
+    return {sites.seen(path, "-b", jar, "-c", jar, *method, at=at)["app"] for method in ([], [], ["-d", "x"], [])}
+
+
+def upgrade(sites, at, cookie=""):
+    with sites.connect(at=at) as connection:
+        connection.sendall(f"GET /ws HTTP/1.1\r\nHost: {SHOP}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+                           f"Sec-WebSocket-Key: {22 * 'A'}==\r\nCookie: {cookie}\r\n\r\n".encode())
+        status, *lines = connection.recv(999).decode().lower().splitlines()
+    assert " 101 " in status
+    return dict(line.split(": ") for line in lines if line)
+
+
+def test_a_visitor_stays_with_one_server():
+    def servers():
+        found = [set(), set(), set(), set()]
+        for at in nodes:
+            for seen, (visitor, path) in zip(found, [("ann", "/"), ("bob", "/"), ("ann", "/api"), ("bob", "/api")]):
+                seen |= visit(sites, visitor, path, at)
+        return found
+
+    with started() as sites:
+        nodes = sites.public, sites.second.public
+        assert "affinity of chat:80 does not apply" in sites.expose("chat:80", SHOP)
+        assert "expose the site with --sticky" in sites.vipctl("why", f"https://{SHOP}/")
+        wait_until(lambda: len(visit(sites, "ann", "/", sites.public)) == 2, "a visitor gets both servers")
+        said = sites.expose("chat:80", SHOP, "--sticky") + sites.expose("api:80", f"{SHOP}/api", "--sticky")
+        assert "warning" not in said and "affinity" not in sites.vipctl("why", f"https://{SHOP}/")
+        first = servers()
+        assert [len(seen) for seen in first] == [1] * 4 and first[0] != first[1] and first[2] != first[3]
+
+        opened = upgrade(sites, sites.public)
+        cookie, *attributes = opened["set-cookie"].split("; ")
+        assert {"httponly", "secure"} <= set(attributes)
+        assert {upgrade(sites, at, cookie)["x-app"] for at in nodes * 2} == {opened["x-app"]}
+
+        before = reloads(sites.folder)
+        sites.expose("api:80", "other.example.com")
+        assert reloads(sites.folder) > before and servers() == first
+
+        sites.apps[first[0].pop()].kill()
+        assert visit(sites, "ann", "/", sites.public) == first[1]
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_a_node_of_the_last_release_serves_both_options():
+    with started(LAST_VIPD) as sites:
+        old, nodes = sites.second.public, (sites.public, sites.second.public)
+        assert "before 0.9.0" not in sites.expose("api:80", "plain.example.com")
+        old_expose = [LAST_VIPD.replace("agent/vipd", "tools/vipctl"), f"--socket={old.socket}", "expose", "api:80",
+                      "--https=plain.example.com", "--certificate=wild.pem"]
+        assert old.run(old_expose).stdout.startswith("unchanged")
+        assert "has a vipd before 0.9.0" in sites.expose("chat:80", SHOP, "--sticky", "--login=ann", input="x")
+        assert "has a vipd before 0.9.0" in sites.private.run([VIPCTL, f"--socket={sites.private.socket}",
+                                                               "expose"]).stderr
+        assert "edited" in old.run(old_expose, check=False).stderr
+        jar = sites.cluster.dir / "jar"
+        ways = [], ["-d", "x", "--http1.1"], ["-H", "Accept: text/event-stream"], ["-H", "Upgrade: websocket"]
+        assert {sites.curl("/", *way, at=at).status for way in ways for at in nodes} == {401}
+        assert len({sites.seen("/", "-u", "ann:x", "-b", jar, "-c", jar, *way, at=at)["app"]
+                    for at in nodes for way in ways[:3] * 2}) == 1

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "tools/vipctl/expose/remarks.h"
+
+#include "agent/base/util.h"
+#include "tools/vipctl/answer.h"
+#include "tools/vipctl/client.h"
+#include "tools/vipctl/pool_state.h"
+
+/* This release has added --login and --sticky. */
+#define FIRST_WITH_LOGIN "0.9.0"
+
+static json_object *ask_vip(const struct options *o, const char *vip)
+{
+	return client_get(o->socket, "/v1/pool/vip?q=", vip);
+}
+
+void remark_left_out(const struct options *o, const struct entrance *e)
+{
+	AUTO_JSON json_object *vip = e->vip ? ask_vip(o, e->vip) : NULL;
+
+	if (get_bool(vip, "udp"))
+		tell_lines("warning: outside clients get only TCP, so the UDP of %s is not exposed",
+			e->vip);
+	if (get_bool(vip, "affinity") && e->kind == ENTRANCE_NAME && !e->options.sticky)
+		tell_lines("warning: the affinity of %s does not apply to a site's visitors.\nTo "
+			   "keep each with one server, run this command again with --sticky.",
+			e->vip);
+}
+
+bool remark_cause(const struct options *o, const char *vip)
+{
+	AUTO_JSON json_object *found = ask_vip(o, vip);
+	const char *whole = get_text(found, "vip", NULL);
+	AUTO_JSON json_object *list = whole ? client_get(o->socket, "/v1/why?q=", whole) : NULL;
+
+	FOR_ITEMS (object, list) {
+		if (!str_equal(get_text(object, "protocol", ""), "tcp") ||
+			!str_equal(get_standing(object), "down") || !get(object, "problem"))
+			continue;
+		tell_lines("%s is down: %s", vip, get_text(object, "problem", ""));
+		if (get(object, "fix"))
+			tell_lines("to fix it, %s", get_text(object, "fix", ""));
+		return true;
+	}
+	return false;
+}
+
+static bool needs_new_vipctl(const struct exposure *x)
+{
+	for (size_t i = 0; i < x->n; i++)
+		if (x->list[i].options.sticky || x->list[i].options.login.user)
+			return true;
+	return false;
+}
+
+void remark_old_nodes(const struct options *o, const struct exposure *x)
+{
+	AUTO_JSON json_object *nodes =
+		needs_new_vipctl(x) ? client_get(o->socket, "/v1/nodes", "") : NULL;
+	const char *first = NULL;
+	size_t n = 0;
+
+	FOR_ITEMS (node, nodes)
+		if (!get_bool(node, "left") &&
+			strverscmp(get_text(node, "software", FIRST_WITH_LOGIN), FIRST_WITH_LOGIN) < 0 &&
+			n++ == 0)
+			first = get_text(node, "label", "?");
+	if (n > 0)
+		tell_lines("warning: %s%s a vipd before " FIRST_WITH_LOGIN
+			   ", which serves --login and --sticky. But its vipctl takes pool %s for "
+			   "edited, and refuses to change any site. Change sites on this node, or "
+			   "upgrade; do not delete the pool.",
+			first, n > 1 ? " and other nodes have" : " has", x->name);
+}
