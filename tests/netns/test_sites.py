@@ -3,6 +3,7 @@
 import concurrent.futures
 import http.client
 import json
+import re
 import ssl
 import time
 import types
@@ -34,6 +35,12 @@ def forwarded(seen):
         "host", "accept", "user-agent", "content-length", "content-type", "connection"))
 
 
+def logged_servers(sites, path):
+    """For each of HAProxy's log lines about this path, the fields that follow the request."""
+    pattern = rf'{re.escape(path)} HTTP/[\d.]+"(.*)\n'
+    return [rest.split() for rest in wait_until(lambda: re.findall(pattern, sites.haproxy.output()), "HAProxy logs it")]
+
+
 def own_pool(sites, name, port, backend=(), **more):
     document = {"name": name, **more, "haproxy": {
         "frontends": [{"bindPort": port, "linkBackend": {"defaultBackend": "web"}}],
@@ -54,7 +61,8 @@ def test_a_post_is_executed_once(sites, way):
     options = {"first": ["--http1.1"], "http2": ["--http2"]}.get(way, ["--http1.1", f"{base}/before"])
     assert sites.curl(base + path, "-d", "order", *options).status == 502
     assert sites.apps["web"].output().count(f"POST {path}\n") == 1
-    assert wait_until(lambda: sites.haproxy.output().count(path), "HAProxy logs it") == 1
+    server = [] if way == "own pool" else [f"{sites.private.address}:8080"]
+    assert logged_servers(sites, path) == [server]
 
 
 @pytest.mark.parametrize("method", BOTH)
@@ -114,6 +122,25 @@ def test_pools_of_people_keep_their_defaults_unless_they_ask(sites):
         lie = "-H", "X-Forwarded-For: 192.0.2.66", *method
         assert "x-forwarded-for: 192.0.2.66" in forwarded(sites.seen(f"http://{SHOP}:82/", *lie))
         assert "192.0.2.66" not in str(sites.seen(f"http://{SHOP}:83/", *lie))
+    assert sites.curl(f"http://{SHOP}:83/die?id=new", "-d", "order").status == 502
+    assert logged_servers(sites, "/die?id=new") == [[]]
+
+
+@pytest.mark.long
+def test_the_log_has_brackets_for_ipv6_and_dashes_for_no_server(sites):
+    """The pool's name and count are those of a pool that vipctl has made. Nothing listens at the server's port."""
+    endpoint = {"type": "ADDRESS", "address": "::1", "port": 8099, "check": {"enabled": False}}
+    file = sites.cluster.dir / "pool.json"
+    file.write_text(json.dumps({"name": "expose-84", "count": 100000, "haproxy": {
+        "frontends": [{"bindPort": 84, "linkBackend": {"map": [{"pathBeg": "/six", "backend": "six"}]}}],
+        "backends": [{"name": "six", "accessLog": True, "services": [{"endpoint": endpoint}]}]}}))
+    sites.vipctl("pool", "create", file)
+    wait_until(lambda: sites.curl(f"http://{SHOP}:84/").status == 404, "the pool serves")
+    for number, method in enumerate(BOTH):
+        for path, status, server in (f"/six{number}", 503, "[::1]:8099"), (f"/nowhere{number}", 404, "-:-"):
+            assert sites.curl(f"http://{SHOP}:84{path}", *method).status == status
+            assert logged_servers(sites, path) == [[server]]
+    sites.vipctl("pool", "delete", "expose-84")
 
 
 @pytest.mark.quick
@@ -189,6 +216,9 @@ def test_a_name_redirects_and_the_list_makes_the_same_sites(sites):
             sites.seen(f"https://{host}/logged-{host}", *method)
     wait_until(lambda: sites.haproxy.output().count("/logged-log.example.com") == 2, "both requests are in the log")
     assert f"/logged-{SHOP}" not in sites.haproxy.output()
+    assert logged_servers(sites, "/logged-log.example.com") == [[f"{sites.private.address}:8081"]] * 2
+    assert sites.curl("http://log.example.com/to-https").status == 308
+    assert logged_servers(sites, "/to-https") == [["-:-"]]
     assert not [p for p in sites.public.status()["problems"]["list"] if p["id"].startswith(("pool", "cert"))]
 
 

@@ -27,6 +27,7 @@ void dispatch_put_frontend(FILE *out, const struct haproxy_settings *settings, c
 	const struct pool_frontend *f);
 /* Writes the frontend and the backend of a pool's inner hop, if the pool needs one. */
 void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const struct pool *p);
-/* Writes the line that lets a frontend log all requests, if a backend of the pool wants an access log. */
+/* Writes a frontend's lines about its log. It logs all requests if a backend of the pool wants an access log. In the
+ * pools that vipctl makes, each line ends with the server's address, because a server's name is only that of a slot. */
 void dispatch_put_logging(FILE *out, const struct pool *p);
 bool dispatch_logs_all(const struct pool *p);
