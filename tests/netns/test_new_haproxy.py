@@ -12,7 +12,7 @@ from namespace import inside
 from public import Public, ask_haproxy
 
 HAPROXY = os.environ.get("VIPD_HAPROXY")
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not HAPROXY, reason="tests/lib/get_program haproxy finds none")]
+pytestmark = [pytest.mark.long, pytest.mark.skipif(not HAPROXY, reason="VIPD_HAPROXY is unset; tests/run long sets it")]
 
 
 @pytest.fixture(autouse=True)

@@ -15,7 +15,7 @@ from releases import VIPD_0_6
 from sites import DAY, SHOP, Signer, Sites
 
 NEWEST = os.environ.get("VIPD_HAPROXY")
-WITH_NEWEST = [pytest.mark.long, pytest.mark.skipif(not NEWEST, reason="tests/lib/get_program haproxy finds none")]
+WITH_NEWEST = [pytest.mark.long, pytest.mark.skipif(not NEWEST, reason="VIPD_HAPROXY is unset; tests/run long sets it")]
 WILD, NODE = "*.example.com", "node.example.com"
 
 

@@ -23,7 +23,7 @@ NEWEST = os.environ.get("VIPD_HAPROXY")
 def each_haproxy(request, monkeypatch):
     if request.param == "newest":
         if not NEWEST:
-            pytest.skip("tests/lib/get_program haproxy finds none")
+            pytest.skip("VIPD_HAPROXY is unset; tests/run long sets it")
         monkeypatch.setenv("PATH", os.path.dirname(NEWEST), prepend=os.pathsep)
 
 
