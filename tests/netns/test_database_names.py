@@ -71,6 +71,8 @@ def test_why_names_a_primary_that_listens_only_on_loopback(overlay, services):
         for node in overlay.nodes:
             wait_says(node, "listens only at 127.0.0.1", "why", "web.vip.internal")
             wait_says(node, f"its primary {one.address}:8001 listens on 127.0.0.1 only", "why", "db.vip.internal")
+            for name in "web", "db":
+                wait_says(node, f"listen on its host's address {one.address};", "why", f"{name}.vip.internal")
 
 
 @pytest.mark.overlay(nodes=1)

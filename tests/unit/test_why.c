@@ -275,6 +275,56 @@ static void test_each_reason_has_words(void **state)
 	}
 }
 
+/* Lets the first `n` backends listen only at the loopback address of `family`. */
+static void set_loopback(struct world *w, size_t n, uint8_t family)
+{
+	struct port_word words[ARRAY_SIZE(w->backends)];
+
+	for (size_t i = 0; i < n; i++) {
+		const struct vip_backend *b = &w->backends[i];
+
+		words[i] = (struct port_word){b->address, b->port, IPPROTO_TCP, PORT_NOT_YET,
+			listener_task(b->task), wall_us(), .loopback = family};
+	}
+	readiness_set_probed(w->readiness, words, n, NOW);
+}
+
+/* Checks how the advice for the first backend, and that for the VIP, begin. */
+static void expect_advice(struct world *w, const char *for_backend, const char *for_vip)
+{
+	AUTO_STANDING struct standing *s = standing_new(&w->in, &w->vip);
+	const char *said[] = {standing_backend_words(s, 0).fix, standing_words(s).fix};
+	const char *wanted[] = {for_backend, for_vip ?: for_backend};
+
+	for (size_t i = 0; i < ARRAY_SIZE(said); i++)
+		if (!said[i] || strncmp(said[i], wanted[i], strlen(wanted[i])) != 0)
+			fail_msg("'%s' lacks '%s'", str_or(said[i], ""), wanted[i]);
+}
+
+static void test_a_program_on_loopback_is_sent_to_its_hosts_address(void **state)
+{
+	static const char first[] = "have it listen on its host's address 10.0.0.5;";
+	struct world *w = *state;
+
+	set_loopback(w, 1, AF_INET);
+	expect_advice(w, first, NULL);
+	set_loopback(w, 2, AF_INET6);
+	expect_advice(w, first, "have each listen on its host's address, such as 10.0.0.5;");
+}
+
+static void test_the_advice_warns_of_a_public_address(void **state)
+{
+	struct world *w = *state;
+	struct vip_backend *b = &w->backends[1];
+
+	b->address = b->local_address = b->agent = addr("203.0.113.6");
+	readiness_set_table(w->readiness, &(struct readiness_table){.table = &w->table}, NOW);
+	set_loopback(w, 2, AF_INET);
+	expect_advice(w, "have it listen on its host's address 10.0.0.5;",
+		"have each listen on its host's address, such as 203.0.113.6 (that address is "
+		"public, so first close the port to the Internet with a firewall);");
+}
+
 static void test_a_backend_of_the_twin_is_not_looked_up(void **state)
 {
 	struct world *w = *state;
@@ -893,6 +943,8 @@ int main(void)
 		T(test_verdict),
 		T(test_each_reason_has_words),
 		T(test_a_backend_of_the_twin_is_not_looked_up),
+		T(test_a_program_on_loopback_is_sent_to_its_hosts_address),
+		T(test_the_advice_warns_of_a_public_address),
 		T(test_the_node_is_part_of_the_standing),
 		T(test_hosts_have_names_unless_they_share_them),
 		T(test_a_reported_time_is_corrected_by_the_clock_of_its_node),

@@ -221,7 +221,7 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 	} else if (loopback) {
 		trouble.text = xasprintf("refuses connections: its primary %s listens on %s only",
 			t->holder, loopback);
-		trouble.fix = xstrdup(WHY_LOOPBACK_FIX);
+		trouble.fix = why_loopback_fix(&b->address, false);
 	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
 		   !holder->unwatched && !holder->closed) {
 		trouble.text =

@@ -59,9 +59,9 @@ static const struct reason_row rows[] = {
 		"its node has shut down, or has been down for longer than dead_confirm", "down",
 		HOST_FIX, .hosts_first = true},
 	{REASONS_CLOSED, LOOPBACK4, NULL, "it listens on 127.0.0.1 only",
-		"the program listens only at 127.0.0.1 on", WHY_LOOPBACK_FIX},
+		"the program listens only at 127.0.0.1 on", .is_loopback = true},
 	{REASONS_CLOSED, LOOPBACK6, NULL, "it listens on ::1 only",
-		"the program listens only at ::1 on", WHY_LOOPBACK_FIX},
+		"the program listens only at ::1 on", .is_loopback = true},
 	{REASON_NOT_YET, 0, "starting", "it does not listen on its port yet",
 		"nothing listens yet on",
 		"wait until it has started; if it has, check at which address and port it listens"},
@@ -154,6 +154,18 @@ const char *why_loopback(
 	if (!family)
 		return NULL;
 	return family == AF_INET ? "127.0.0.1" : "::1";
+}
+
+char *why_loopback_fix(const struct ip_addr *address, bool several)
+{
+	static const char warning[] = " (that address is public, so first close the port to the "
+				      "Internet with a firewall)";
+	char text[IP_ADDR_STRLEN];
+
+	return xasprintf("have %s listen on its host's address%s %s%s; or restart it, if it has "
+			 "started before its link was up",
+		several ? "each" : "it", several ? ", such as" : "", ip_addr_format(address, text),
+		node_is_private(address) ? "" : warning);
 }
 
 static unsigned int circumstances_of(const struct standing *s, size_t i)

@@ -22,6 +22,7 @@ struct reason_row {
 	const char *fix;
 	/* The hosts and "is" or "are" stand before the phrase: "host1 and host2 are down". */
 	bool hosts_first;
+	bool is_loopback; /* The row has no `fix`, because why_loopback_fix() writes it. */
 };
 
 /* Returns the most specific row for these reasons of a backend, or NULL if `reasons` is 0. */
@@ -34,9 +35,10 @@ const char *reasons_target(const struct standing *s, size_t backend, uint32_t re
  * backends of the other address family. */
 const char *why_loopback(
 	const struct why_input *in, const struct vip *vip, const struct vip_backend *b);
-#define WHY_LOOPBACK_FIX                                                                          \
-	"have it listen on all addresses (0.0.0.0); or restart it, if it has started before its " \
-	"link was up"
+/* Returns the fix for a program that listens only on loopback. It names the backend's `address`,
+ * because 0.0.0.0 would also open the port on a public interface. With `several`, the fix is for
+ * programs on several hosts, and `address` is an example. The caller frees the text. */
+char *why_loopback_fix(const struct ip_addr *address, bool several);
 #define WHY_CUT_OFF_FIX "check this node's network: it reaches few other nodes, or none"
 
 /* Returns whether the VIP has backends on other hosts while this node cannot tell which hosts

@@ -56,6 +56,13 @@ static void read_foreign_answer(struct cause *c, const char *answer)
 	c->text_has_details = str_ends_with(answer, c->row.text);
 }
 
+static const char *loopback_fix(struct standing *s, const struct ip_addr *address, bool several)
+{
+	AUTO_FREE char *fix = why_loopback_fix(address, several);
+
+	return standing_printf(s, "%s", fix);
+}
+
 static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
 {
 	const struct why_input *in = s->in;
@@ -209,7 +216,7 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 		c.details = standing_printf(s, "; the requests came from %s", peers);
 	w.text = standing_printf(s, "%s%s%s", c.row.text, c.text_has_details ? "" : c.details,
 		b->weight && !(reasons & REASONS_CLOSED) ? "; used all the same" : "");
-	w.fix = c.row.fix;
+	w.fix = c.row.is_loopback ? loopback_fix(s, &of->address, false) : c.row.fix;
 	w.has_port_fault = b->faults & (REASONS_CLOSED | REASON_QUEUE_FULL | check) &&
 			   !readiness_drained(s->in->readiness, of);
 	if (!b->may_work)
@@ -227,6 +234,8 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 struct group {
 	struct cause cause;
 	size_t first; /* This is the index of the group's first backend in the VIP. */
+	/* A fix names this address of one of the backends. A public one is preferred, because it needs a warning. */
+	const struct ip_addr *address;
 	size_t n_hosts;
 	const char *hosts[BACKENDS_READ];
 };
@@ -242,6 +251,7 @@ struct groups {
 static bool add_to_group(struct groups *all, struct standing *s, size_t i)
 {
 	const struct cause c = cause_of(s, i, reasons_of(s, i));
+	const struct ip_addr *address = &s->vip->backends[i].address;
 	const char *host = host_of(s, i);
 	struct group *g = all->list;
 	double age = age_of(s, i);
@@ -252,7 +262,9 @@ static bool add_to_group(struct groups *all, struct standing *s, size_t i)
 	if (g == all->list + CAUSES_NAMED)
 		return false;
 	if (g == all->list + all->n)
-		all->list[all->n++] = (struct group){c, i};
+		all->list[all->n++] = (struct group){c, i, address};
+	if (node_is_private(g->address) && !node_is_private(address))
+		g->address = address;
 	if (age >= 0 && (all->age < 0 || age < all->age))
 		all->age = age;
 	for (size_t k = 0; k < g->n_hosts; k++)
@@ -291,6 +303,12 @@ static const char *group_text(struct standing *s, const struct group *g)
 		return standing_printf(s, "%s %s %s%s", hosts, g->n_hosts > 1 ? "are" : "is",
 			phrase, g->cause.details);
 	return standing_printf(s, "%s %s%s", phrase, hosts, g->cause.details);
+}
+
+static const char *group_fix(struct standing *s, const struct group *g)
+{
+	return g->cause.row.is_loopback ? loopback_fix(s, g->address, g->n_hosts > 1)
+					: g->cause.row.fix;
 }
 
 /* Appends `text` to the VIP's message. Only the first fix that is given is kept. */
@@ -344,7 +362,7 @@ static void add_backends(struct standing *s, struct vip_words *w)
 		/* The error about the VIP's primary explains more than a list of backends would. */
 		return;
 	for (const struct group *g = all.list; g < all.list + all.n; g++)
-		add_part(s, w, group_text(s, g), g->cause.row.fix);
+		add_part(s, w, group_text(s, g), group_fix(s, g));
 	if (all.n_unnamed)
 		add_part(s, w, standing_printf(s, "more backends have faults: %zu", all.n_unnamed),
 			NULL);
