@@ -12,6 +12,7 @@ from cluster import VIPCTL, wait_until
 from masters import Masters
 from overlay import BACKEND_PORT
 from services import REDIS, Services
+from sites import SHOP, Sites
 
 pytestmark = pytest.mark.skipif(not CHROMIUM, reason="no chromium: tools/deps page")
 
@@ -338,7 +339,7 @@ def test_page_lists_the_problems_of_all_nodes(overlay, results, tmp_path):
                                         f"{flushed.address}, {broken.address}: vipd cannot listen")) for p in shown)
             assert b.run("document.getElementById('others-summary').innerText") == node.get("/v1/status")["cluster"]["summary"]
             assert [about(b, n) for n in overlay.nodes] == [
-                ["member self warning", "warning (service-file, node-without-vipd)"],
+                ["member self warning", "warning (service-file)"],
                 ["member warning", "warning (service-file, http-port)"], ["member problem", "problem (flushed, service-file, http-port)"],
                 ["member agentless", "not known"], ["member ok", "ok"]]
             return shown
@@ -362,3 +363,32 @@ def test_page_lists_the_problems_of_all_nodes(overlay, results, tmp_path):
             assert b.run("document.documentElement.scrollWidth <= innerWidth"), f"it fits {width} pixels"
             b.run("document.querySelectorAll('.problems + button').forEach(button => button.click())")
         assert b.complaints == [] and b.failed == []
+
+
+def test_the_mark_is_where_the_cause_is(own_cluster, results, tmp_path):
+    """On the pages of both nodes: the public one, and the application's."""
+    sites = Sites(own_cluster).start()
+    nodes, app = (sites.public, sites.private), sites.run_app("web", 8080)
+    sites.expose("web:8080", SHOP)
+    for node in nodes:
+        (tmp_path / node.name).mkdir()
+
+    def wait_marks(site, wanted, picture):
+        def agrees(b):
+            assert b.run("document.querySelector('#sites td:nth-child(2)')?.innerText") == site
+            assert [about(b, n)[0].split()[-1] for n in nodes] == wanted
+            return True
+        for node, b in zip(nodes, (first, second)):
+            wait_until(lambda b=b: agrees(b), f"the page of {node.name} has the marks {wanted}", 60, 0.3)
+            b.screenshot(results / f"page-cause-{picture}-{node.name}.png")
+
+    with Browser(tmp_path / nodes[0].name, nodes[0].netns) as first, \
+            Browser(tmp_path / nodes[1].name, nodes[1].netns) as second:
+        for b in first, second:
+            b.open("http://127.0.0.1:62080/")
+        app.kill()
+        wait_marks("down", ["ok", "problem"], "application")
+        sites.run_app("web", 8080)
+        sites.haproxy.kill()
+        wait_marks("down", ["problem", "ok"], "haproxy")
+        assert first.complaints == second.complaints == []

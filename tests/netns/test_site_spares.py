@@ -84,6 +84,8 @@ def test_a_firewall_keeps_haproxy_from_a_server(provider):
     text = f"HAProxy on {front.name} cannot connect to {back.name}"
     wait_until(lambda: warnings(front) == warnings(back) == [f"{text}:8080"], "every node warns", 60, 0.5)
     assert back.status()["verdict"] == "warning" and is_served(provider)
+    assert [p["caused_on"] for p in back.status()["problems"]["list"]
+            if p["id"] == "pool-server-unreached"] == [[front.address]]
     assert back.used() == {front.address, back.address}
     assert say(back, "drain", f"{front.address}:8080").count(f"warning: {text}") == 1
     back.run("nft delete table ip t")

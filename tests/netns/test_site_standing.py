@@ -32,6 +32,12 @@ def wait_standing(nodes, standing, words="", site=SHOP):
     return [wait_until(lambda n=n: agrees(n), f"{n.name} says that {site} is {standing}", 40, 0.1) for n in nodes][-1]
 
 
+def culprits(status):
+    """The hosts that cause the problems in this status. The node whose status it is appears as "here"."""
+    problems = status["problems"]["list"]
+    return {host for p in problems for host in p["caused_on"] + ["here"] * p["caused_here"]}
+
+
 def write_certificate(sites, seconds):
     text = "".join(sites.signer.issue("*.example.com", until=datetime.timedelta(seconds=seconds)))
     (sites.secrets / "new").write_text(text)
@@ -45,6 +51,7 @@ def test_a_site_without_a_server_is_a_problem_everywhere(sites):
     wait_standing(nodes, "ok")
     sites.vipctl("withdraw", "web:8080", offers)
     wait_standing(nodes, "down", "no server")
+    assert sites.public.address not in culprits(sites.private.status())
     assert sites.curl("/").status == 503
     assert sites.vipctl("status", status=1).startswith(f"PROBLEM: 1 site is down: {SHOP}")
     for name in SHOP, "public":
@@ -64,7 +71,7 @@ def test_its_certificate_is_damaged_and_then_expires(sites):
     assert sites.curl("/").status == 200
     write_certificate(sites, 15)
     wait_standing(nodes, "ok")
-    wait_standing(nodes, "down", "has expired")
+    assert culprits(wait_standing(nodes, "down", "has expired")) == {sites.public.address}
     assert sites.curl("/").error == 60
     write_certificate(sites, 86400)
     wait_standing(nodes, "ok")
@@ -95,7 +102,7 @@ def test_the_application_answers_only_with_errors(sites):
         return sites.private.status()["sites"]["list"][0]["standing"]
     sites.expose("web:8080", SHOP)
     wait_until(lambda: visit("/status?n=500", 500) == "degraded", "the errors show", 40, 0.3)
-    wait_standing([sites.private], "degraded", "500 or above")
+    assert culprits(wait_standing([sites.private], "degraded", "500 or above")) == {"here"}
     wait_until(lambda: visit("/status?n=500", 500) and visit("/", 200) == "ok",
                "one broken page does not count", 40, 0.3)
 
@@ -106,7 +113,7 @@ def test_one_path_fails_and_then_nobody_has_the_address(sites):
     sites.expose("web:8080", SHOP, "--address=10.0.0.100/24")
     sites.expose("api:8081", f"{SHOP}/api")
     api.kill()
-    wait_standing(sites.cluster.nodes, "degraded", "stopped listening")
+    assert culprits(wait_standing(sites.cluster.nodes, "degraded", "stopped listening")) == {"here"}
     at_address = types.SimpleNamespace(address="10.0.0.100")
     assert [sites.curl(path, at=at_address).status for path in ("/", "/api")] == [200, 503]
     sites.public.stop_vipd()

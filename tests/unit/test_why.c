@@ -325,6 +325,35 @@ static void test_the_advice_warns_of_a_public_address(void **state)
 		"public, so first close the port to the Internet with a firewall);");
 }
 
+/* `other` is the only other host that is to be blamed, or NULL for none. */
+static void expect_culprits(struct world *w, bool this_node, const char *other)
+{
+	AUTO_STANDING struct standing *s = standing_new(&w->in, &w->vip);
+	struct culprits c = {0};
+	char text[IP_ADDR_STRLEN];
+
+	standing_blame(s, &c);
+	standing_blame(s, &c); /* A second VIP with the same faults adds no host. */
+	assert_int_equal(c.has_this_node, this_node);
+	assert_int_equal(c.n_others, other != NULL);
+	if (other)
+		assert_string_equal(ip_addr_format(&c.others[0], text), other);
+}
+
+static void test_the_culprit_is_the_host_with_the_cause(void **state)
+{
+	struct world *w = *state;
+
+	expect_culprits(w, false, NULL);
+	set_port_state(w, PORT_STOPPED);
+	expect_culprits(w, false, "10.0.0.5");
+	w->in.paused = true;
+	expect_culprits(w, true, NULL);
+	w->in.paused = false;
+	liveness_self(w->liveness, GOSSIP_SELF_CUT_OFF);
+	expect_culprits(w, true, NULL);
+}
+
 static void test_a_backend_of_the_twin_is_not_looked_up(void **state)
 {
 	struct world *w = *state;
@@ -942,6 +971,7 @@ int main(void)
 		T(test_backend_does_not_listen),
 		T(test_verdict),
 		T(test_each_reason_has_words),
+		T(test_the_culprit_is_the_host_with_the_cause),
 		T(test_a_backend_of_the_twin_is_not_looked_up),
 		T(test_a_program_on_loopback_is_sent_to_its_hosts_address),
 		T(test_the_advice_warns_of_a_public_address),

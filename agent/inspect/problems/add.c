@@ -72,5 +72,6 @@ struct problem *problem_add_group(
 	p->n_objects = group->n_objects;
 	p->n_all = group->n_all;
 	p->evidence = group->evidence;
+	p->culprits = group->culprits;
 	return p;
 }

@@ -171,11 +171,20 @@ static void find_stalled(const struct daemon *d, struct problems *to)
 	p->fix = arena_printf(to->arena, SAME_KEY_FIX, d->config->key_file);
 }
 
+/* Adds a host to the group, as an object and as a culprit. */
+static void note_culprit(const struct daemon *d, struct problems *to, struct problem *group,
+	const struct ip_addr *host)
+{
+	char address[IP_ADDR_STRLEN];
+
+	problem_note(to, group, ip_addr_format(host, address));
+	culprits_add(&group->culprits, &d->node, host);
+}
+
 static void find_held(const struct daemon *d, struct problems *to)
 {
 	size_t n;
 	const struct node_health *healths = liveness_healths(cluster_liveness(d->cluster), &n);
-	char address[IP_ADDR_STRLEN];
 	struct problem group = {0};
 
 	for (size_t i = 0; i < n; i++) {
@@ -184,7 +193,7 @@ static void find_held(const struct daemon *d, struct problems *to)
 
 		if (healths[i].until && node &&
 			ip_addr_equal(&node->addresses[0], &healths[i].agent))
-			problem_note(to, &group, ip_addr_format(&healths[i].agent, address));
+			note_culprit(d, to, &group, &healths[i].agent);
 	}
 	problem_add_group(to, &group, "node goes down again and again, and is held",
 		"nodes go down again and again, and are held");
@@ -203,7 +212,6 @@ static void find_old(const struct daemon *d, struct problems *to)
 	const struct vip_tally *t = problems_tally(d, to);
 	const struct liveness *l = cluster_liveness(d->cluster);
 	const char *options = "";
-	char address[IP_ADDR_STRLEN];
 	struct problem group = {0};
 
 	for (size_t i = 0; i < n_option_table; i++)
@@ -216,7 +224,7 @@ static void find_old(const struct daemon *d, struct problems *to)
 		n = liveness_next(l, n))
 		if (n->status != GOSSIP_STATUS_DOWN && n->n_addresses &&
 			liveness_stands_for_host(l, n) && strncmp(n->version, "0.1.", 4) == 0)
-			problem_note(to, &group, ip_addr_format(&n->addresses[0], address));
+			note_culprit(d, to, &group, &n->addresses[0]);
 	problem_add_group(to, &group,
 		arena_printf(to->arena, "node runs vipd 0.1, which does not know %s", options),
 		arena_printf(to->arena, "nodes run vipd 0.1, which does not know %s", options));
@@ -405,27 +413,29 @@ const struct problem_kind kinds_of_cluster[] = {
 		"1280 bytes pass: ping -M do -s 1232 NODE"},
 	{"cut-off", "overlay", SEVERITY_ERROR, 0, find_cut_off, "it reaches too few nodes",
 		NETWORK_FIX},
-	{"node-down", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_down, "a node is down",
+	{"node-down", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT | PROBLEM_ANYWHERE, find_down,
+		"a node is down",
 		"check these hosts and the network to them (ping); if a host was removed for good: "
 		"vipctl forget NODE"},
-	{"node-without-vipd", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_agentless,
-		"a node runs no vipd",
+	{"node-without-vipd", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT | PROBLEM_ANYWHERE,
+		find_agentless, "a node runs no vipd",
 		"on each of them: systemctl restart vipd; journalctl -u vipd -e" LEFT_FIX},
-	{"node-remembered", "overlay", SEVERITY_WARNING, 0, find_remembered,
+	{"node-remembered", "overlay", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_remembered,
 		"a node is known only from memory", "start these hosts, or vipd there" LEFT_FIX},
-	{"node-stalled", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT, find_stalled,
-		"a node's vipd does not answer",
+	{"node-stalled", "overlay", SEVERITY_WARNING, PROBLEM_NO_EVENT | PROBLEM_ANYWHERE,
+		find_stalled, "a node's vipd does not answer",
 		"run vipctl doctor there, which finds another key; else find out what takes the "
 		"CPU time, memory or bandwidth there (top, dmesg, ping)" LEFT_FIX},
-	{"node-held", "overlay", SEVERITY_WARNING, 0, find_held, "a node goes down again and again",
+	{"node-held", "overlay", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_held,
+		"a node goes down again and again",
 		"check their network (ping, cables, duplex), and what restarts them"},
-	{"node-too-old", "overlay", SEVERITY_WARNING, 0, find_old,
+	{"node-too-old", "overlay", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_old,
 		"a node's vipd does not know an option", "upgrade vipd on these nodes"},
 	{"clock-off", "overlay", SEVERITY_WARNING, 0, find_clocks,
 		"its clock differs from this node's",
 		"find the wrong clock by timedatectl, and let NTP set it; drains with a time and "
 		"certificates depend on it"},
-	{"earlier-id", "overlay", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_replaced,
+	{"earlier-id", "overlay", SEVERITY_NOTE, PROBLEM_NO_EVENT | PROBLEM_ANYWHERE, find_replaced,
 		"an earlier id of a node is listed",
 		"none needed: a state_dir was lost. The id goes after `forget_after`, or by vipctl "
 		"forget ID"},

@@ -5,6 +5,7 @@
 #include "agent/ingress/instance.h"
 #include "agent/ingress/vips.h"
 #include "agent/inspect/problems/problems.h"
+#include "agent/inspect/sites/sites.h"
 
 static size_t count_wanted(const struct pool_count *pool)
 {
@@ -78,13 +79,14 @@ static void find_unreached(const struct daemon *d, struct problems *to)
 	for (size_t i = 0; i < n;) {
 		const struct ip_addr *balancer = &paths[i].balancer;
 		char address[IP_ADDR_STRLEN];
-		struct problem servers = {0};
+		struct problem servers = {0}, *p;
 
 		for (; i < n && ip_addr_equal(&paths[i].balancer, balancer); i++)
 			problem_note(to, &servers, server_of(to, &paths[i]));
 		ip_addr_format(balancer, address);
-		problem_add(to, address, "HAProxy on %s cannot connect to %s",
+		p = problem_add(to, address, "HAProxy on %s cannot connect to %s",
 			problem_name(to, address), problem_names(to, &servers));
+		culprits_add(&p->culprits, &d->node, balancer);
 	}
 }
 
@@ -137,13 +139,15 @@ static void find_certificates(const struct daemon *d, struct problems *to)
 
 	for (size_t i = 0; i < n; i++) {
 		const char *error = census_certificates(d->census, &pools[i]);
+		struct problem *p;
 
-		if (error)
-			problem_add(to, pools[i].name,
-				"pool %s gets no new certificate, and uses the old or the "
-				"self-signed one",
-				pools[i].name)
-				->evidence = problem_copy(to, error);
+		if (!error)
+			continue;
+		p = problem_add(to, pools[i].name,
+			"pool %s gets no new certificate, and uses the old or the self-signed one",
+			pools[i].name);
+		p->evidence = problem_copy(to, error);
+		sites_blame_failed_orders(d->sites, pools[i].name, &p->culprits);
 	}
 }
 
@@ -209,14 +213,14 @@ static void find_hosts_without_pool(const struct daemon *d, struct problems *to)
 #define RENEW "put a valid one with its key into /etc/vipd/secrets on that node; vipd then loads it"
 
 const struct problem_kind kinds_of_pools[] = {
-	{"pool-not-running", "pools", SEVERITY_ERROR, PROBLEM_FAILS, find_not_running,
-		"no node runs a pool", "vipctl pool status NAME"},
-	{"pool-short", "pools", SEVERITY_WARNING, 0, find_short, "too few nodes run a pool",
-		"vipctl pool status NAME"},
-	{"pool-backend-down", "pools", SEVERITY_WARNING, 0, find_outages,
+	{"pool-not-running", "pools", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_ANYWHERE,
+		find_not_running, "no node runs a pool", "vipctl pool status NAME"},
+	{"pool-short", "pools", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_short,
+		"too few nodes run a pool", "vipctl pool status NAME"},
+	{"pool-backend-down", "pools", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_outages,
 		"a backend of a pool has no server that works",
 		"vipctl why URL, with a URL of that backend, names what is missing"},
-	{"pool-server-unreached", "pools", SEVERITY_WARNING, 0, find_unreached,
+	{"pool-server-unreached", "pools", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_unreached,
 		"HAProxy cannot connect to a server that seems to work",
 		"look for a firewall between the two hosts, and at the server's load"},
 	{"pool-failing", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_failing_here,
@@ -225,7 +229,7 @@ const struct problem_kind kinds_of_pools[] = {
 		"vipd-ingress"},
 	{"pool-address", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_addresses,
 		"it cannot get an address of a pool", "vipctl pool status NAME"},
-	{"certificate-failing", "pools", SEVERITY_WARNING, 0, find_certificates,
+	{"certificate-failing", "pools", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_certificates,
 		"a pool gets no new certificate",
 		"if the authority names a time, wait, or name a certificate of your own in the "
 		"pool. Else check that the pool's "
@@ -235,7 +239,7 @@ const struct problem_kind kinds_of_pools[] = {
 		"a certificate of your own is missing, expired or wrong", RENEW},
 	{"certificate-expiring", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_expiring,
 		"a certificate of your own expires soon", RENEW},
-	{"host-without-pool", "pools", SEVERITY_WARNING, 0, find_hosts_without_pool,
+	{"host-without-pool", "pools", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_hosts_without_pool,
 		"no pool serves a host name",
 		"vipctl pool create --labels, or give a pool \"haproxyGroups\": [\"external\"]"},
 	{0},

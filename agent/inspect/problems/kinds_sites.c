@@ -33,6 +33,8 @@ static void add_sites(
 		else if (!str_equal(g->evidence, list[i].text))
 			g->evidence = "they have several causes";
 		problem_note(to, g, list[i].site->name);
+		if (list[i].culprits)
+			culprits_merge(&g->culprits, list[i].culprits);
 	}
 	for (const struct problem *g = groups; g < groups + GROUPS_MAX && g->n_all; g++)
 		problem_add_group(to, g,
@@ -59,9 +61,9 @@ static void find_degraded(const struct daemon *d, struct problems *to)
 }
 
 const struct problem_kind kinds_of_sites[] = {
-	{"site-down", "pools", SEVERITY_ERROR, PROBLEM_FAILS, find_down, "a site is down",
-		"vipctl why SITE"},
-	{"site-degraded", "pools", SEVERITY_WARNING, 0, find_degraded, "a site is degraded",
-		"vipctl why SITE"},
+	{"site-down", "pools", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_ANYWHERE, find_down,
+		"a site is down", "vipctl why SITE"},
+	{"site-degraded", "pools", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_degraded,
+		"a site is degraded", "vipctl why SITE"},
 	{0},
 };

@@ -69,6 +69,18 @@ const struct problem_kind *problems_find_kind(const char *id)
 	return NULL;
 }
 
+static void put_culprits(json_object *o, const struct problem *p)
+{
+	json_object *others = json_object_new_array();
+	char text[IP_ADDR_STRLEN];
+
+	for (size_t i = 0; i < p->culprits.n_others; i++)
+		put_append(others, ip_addr_format(&p->culprits.others[i], text));
+	put_bool(o, "caused_here",
+		!(p->kind->flags & PROBLEM_ANYWHERE) || p->culprits.has_this_node);
+	json_object_object_add(o, "caused_on", others);
+}
+
 json_object *problems_to_json(const struct problems *p)
 {
 	json_object *list = json_object_new_array();
@@ -81,6 +93,7 @@ json_object *problems_to_json(const struct problems *p)
 		put_string(o, "severity", severity_name(one->kind->severity));
 		put_bool(o, "connections_fail", one->kind->flags & PROBLEM_FAILS);
 		put_bool(o, "of_source", one->kind->flags & PROBLEM_OF_SOURCE);
+		put_culprits(o, one);
 		put_string(o, "object", one->n_objects ? one->objects[0] : NULL);
 		put_strings(o, "objects", one->objects, one->n_objects);
 		put_int(o, "count", one->n_all);

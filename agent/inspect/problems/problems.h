@@ -44,6 +44,9 @@ enum {
 	 * node say the same. That history looks for all other kinds every second. */
 	PROBLEM_NO_EVENT = 16,
 	PROBLEM_HITS_VIPS = 32, /* `vipctl why` mentions the problem for every VIP. */
+	/* A healthy node has the problem, too, so only problem.culprits says where the cause is. For all other kinds
+	 * the cause is on this node. */
+	PROBLEM_ANYWHERE = 64,
 };
 
 struct problem {
@@ -56,6 +59,7 @@ struct problem {
 	/* The problem concerns `n_all` objects, of which `objects` names `n_objects`. */
 	size_t n_objects, n_all;
 	const char *objects[PROBLEM_OBJECTS_MAX];
+	struct culprits culprits; /* Only the kinds with PROBLEM_ANYWHERE have culprits. */
 };
 
 /* A group has the VIPs that are down, or those that are degraded, as the objects of `all`.
@@ -117,7 +121,8 @@ void problems_done(struct problems *p);
 /* Returns NULL if this release has no kind with the id. */
 const struct problem_kind *problems_find_kind(const char *id);
 /* Returns an array of objects with the keys "id", "check", "severity", "connections_fail",
- * "of_source", "object", "objects", "count", "text", "evidence" and "fix". */
+ * "of_source", "caused_here", "caused_on", "object", "objects", "count", "text", "evidence" and
+ * "fix". */
 json_object *problems_to_json(const struct problems *p);
 
 /* ---- The files kinds_*.c use the rest of this header. ---- */

@@ -149,6 +149,7 @@ static void note_trouble(struct round *to, const struct standing *s)
 	p = problem_add(&to->texts, name, "%s %s", name, s->trouble.text);
 	p->fix = problem_copy(&to->texts, s->trouble.fix);
 	p->quote = problem_copy(&to->texts, s->trouble.quote);
+	standing_blame(s, &p->culprits);
 }
 
 /* Adds a VIP to the round's totals. `six` is the IPv6 VIP with the same name, or NULL. The two count as one, with
@@ -160,6 +161,7 @@ static enum verdict count_vip(
 	AUTO_STANDING struct standing *twin = six ? count_family(to, in, six) : NULL;
 	struct standing *other = twin ?: first;
 	struct standing *s = is_worse(other, first) ? other : first;
+	struct standing *crashing = first->crashing_host ? first : other;
 	bool all_work =
 		first->n_working == vip->n_backends && other->n_working == other->vip->n_backends;
 	struct vip_tally *t = &to->tally;
@@ -167,20 +169,27 @@ static enum verdict count_vip(
 
 	t->n++;
 	twins_add(&t->distinct, all_work ? NULL : in->readiness, vip, six);
-	if (first->none_answers || other->none_answers)
+	if (first->none_answers || other->none_answers) {
 		survey_note_vip(&to->texts, &t->unanswered, vip);
+		standing_blame_used(first->none_answers ? first : other, &t->unanswered.culprits);
+	}
 	if (why_ways_collide(in, &vip->key) || (six && why_ways_collide(in, &six->key)))
 		survey_note_vip(&to->texts, &t->colliding, vip);
-	if (s->coarse == VERDICT_DEGRADED && s->uses_stuck_backend)
+	if (s->coarse == VERDICT_DEGRADED && s->uses_stuck_backend) {
 		survey_note_vip(&to->texts, &t->stuck, vip);
-	if (first->crashing_host || other->crashing_host)
-		note_text(to, &t->crashing, first->crashing_host ? first : other);
+		standing_blame(s, &t->stuck.culprits);
+	}
+	if (crashing->crashing_host) {
+		note_text(to, &t->crashing, crashing);
+		culprits_add(&t->crashing.culprits, in->node, crashing->crashing_host);
+	}
 	if (s->disputed_option)
 		note_text(to, &t->disputed, s);
 	if (s->trouble.id)
 		note_trouble(to, s);
 	if (s->coarse > VERDICT_OK) {
 		note_text(to, &group->all, s);
+		standing_blame(s, &group->all.culprits);
 		survey_note_vip(&to->texts, &group->by_verdict[s->verdict], vip);
 	}
 	if (to->handler->vip)

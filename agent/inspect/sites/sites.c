@@ -102,7 +102,7 @@ static const struct site_node *list_nodes(
 	size_t n = 0;
 
 	if (own)
-		list[n++] = (struct site_node){"this node", report_pool(own, p->pool)};
+		list[n++] = (struct site_node){"this node", NULL, report_pool(own, p->pool)};
 	for (size_t i = 0; i < s->reports.n; i++) {
 		const struct node_report *r = &s->reports.list[i];
 		const struct overlay_node *node = liveness_get(l, r->node);
@@ -111,7 +111,7 @@ static const struct site_node *list_nodes(
 			continue;
 		list[n] = (struct site_node){
 			liveness_name(l, node->addresses, 0, arena_alloc(s->texts, HOST_STRLEN)),
-			report_pool(r, p->pool)};
+			node->addresses, report_pool(r, p->pool)};
 		list[n++].is_unattended = node->status == GOSSIP_STATUS_AGENTLESS &&
 					  now_ns() > node->told + ADDRESS_LEASE_S * NSEC_PER_SEC;
 	}
@@ -184,6 +184,24 @@ const struct site_standing *sites_find(struct sites *s, const char *pool, const 
 			(!pool || strcmp(list[i].pool, pool) == 0))
 			return &list[i];
 	return NULL;
+}
+
+void sites_blame_failed_orders(struct sites *s, const char *pool, struct culprits *to)
+{
+	const struct liveness *l = cluster_liveness(s->d->cluster);
+	size_t n_sites;
+
+	sites_get(s, &n_sites); /* This call brings s->reports up to date. */
+	if (report_pool(balancer_report(s->d->balancer), pool).certificates)
+		to->has_this_node = true;
+	for (size_t i = 0; i < s->reports.n; i++) {
+		const struct node_report *r = &s->reports.list[i];
+		const struct overlay_node *node = liveness_get(l, r->node);
+
+		if (node && liveness_word_holds(l, r->node, r->incarnation) &&
+			report_pool(r, pool).certificates)
+			culprits_add(to, &s->d->node, node->addresses);
+	}
 }
 
 /* ---- life ---- */

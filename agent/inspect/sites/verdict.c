@@ -13,12 +13,35 @@
 struct fault {
 	enum verdict verdict;
 	const char *text, *fix;
+	struct culprits *culprits; /* The set is in site_input.texts, or NULL if it is empty. */
 };
 
 static const struct fault no_fault = {VERDICT_OK};
 
+static struct culprits *culprits_of(const struct site_input *in, struct fault *f)
+{
+	if (!f->culprits) {
+		f->culprits = arena_alloc(in->texts, sizeof(*f->culprits));
+		*f->culprits = (struct culprits){0};
+	}
+	return f->culprits;
+}
+
+/* Returns `f` with the pool's node `n` among its culprits, unless `f` is no fault. */
+static struct fault blame_node(
+	const struct site_input *in, const struct site_node *n, struct fault f)
+{
+	if (f.verdict == VERDICT_OK)
+		return f;
+	if (n->address)
+		culprits_add(culprits_of(in, &f), in->vips->node, n->address);
+	else
+		culprits_of(in, &f)->has_this_node = true;
+	return f;
+}
+
 /* Returns the more severe fault. "degraded" outranks "unsure", because a known failure for some visitors matters
- * more than a doubt. */
+ * more than a doubt. Of two equal faults it returns the first, with the culprits of both. */
 static struct fault worse_of(struct fault a, struct fault b)
 {
 	static const int weight[_VERDICT_N] = {[VERDICT_UNSURE] = 1,
@@ -26,6 +49,10 @@ static struct fault worse_of(struct fault a, struct fault b)
 		[VERDICT_FAILING] = 3,
 		[VERDICT_DOWN] = 4};
 
+	if (a.verdict == b.verdict && a.culprits && b.culprits)
+		culprits_merge(a.culprits, b.culprits);
+	else if (a.verdict == b.verdict)
+		a.culprits = a.culprits ?: b.culprits;
 	return weight[b.verdict] > weight[a.verdict] ? b : a;
 }
 
@@ -97,6 +124,21 @@ static struct fault check_certificate(
 	return no_fault;
 }
 
+/* Returns whether the node's HAProxy cannot connect to a backend of `vip` that seems to work. `vip` may be NULL. */
+static bool is_walled_off(const struct site_node *n, const struct vip *vip)
+{
+	char endpoint[ENDPOINT_STRLEN];
+
+	for (size_t i = 0; vip && n->report.faults.unreached && i < vip->n_backends; i++) {
+		const struct vip_backend *b = &vip->backends[i];
+
+		endpoint_format(&b->address, b->port, endpoint);
+		if (json_object_object_get(n->report.faults.unreached, endpoint))
+			return true;
+	}
+	return n->report.offline;
+}
+
 static struct fault check_target(
 	const struct site_input *in, const struct site_node *n, const struct site_target *t)
 {
@@ -105,23 +147,35 @@ static struct fault check_target(
 	AUTO_STANDING struct standing *s = vip ? standing_new_for_pool(in->vips, vip) : NULL;
 	const char *down = get_text(n->report.faults.down, t->backend, NULL);
 	const char *lack = pool_report_lack(&n->report, t->authority);
+	struct fault f;
 
-	if (s && s->verdict >= VERDICT_FAILING)
-		return (struct fault){down ? VERDICT_DOWN : s->verdict,
+	if (s && s->verdict >= VERDICT_FAILING) {
+		f = (struct fault){down ? VERDICT_DOWN : s->verdict,
 			TEXT(in, "its service is %s: %s", verdict_text(s->verdict),
 				standing_words(s).text)};
-	if (down && lack)
-		return (struct fault){VERDICT_DOWN,
+		standing_blame(s, culprits_of(in, &f));
+		return f;
+	}
+	if (down && lack) {
+		f = (struct fault){VERDICT_DOWN,
 			TEXT(in, "%s cannot verify the servers without /etc/vipd/secrets%s: %s",
 				n->host, strchrnul(t->authority, '/'), lack),
 			SITE_FIX_AUTHORITY};
-	if (down)
-		return (struct fault){VERDICT_DOWN, TEXT(in, "on %s, %s", n->host, down)};
+		return blame_node(in, n, f);
+	}
+	if (down) {
+		f = (struct fault){VERDICT_DOWN, TEXT(in, "on %s, %s", n->host, down)};
+		return is_walled_off(n, vip) ? blame_node(in, n, f) : f;
+	}
 	/* The failed requests may all have been for one broken page, so the site is only degraded, and not down. */
-	if (json_object_object_get(n->report.only_errors, t->backend))
-		return (struct fault){VERDICT_DEGRADED,
+	if (json_object_object_get(n->report.only_errors, t->backend)) {
+		f = (struct fault){VERDICT_DEGRADED,
 			TEXT(in, "on %s, all recent requests got a status of 500 or above",
 				n->host)};
+		if (s)
+			standing_blame_used(s, culprits_of(in, &f));
+		return f;
+	}
 	if (s && s->verdict == VERDICT_UNSURE)
 		return (struct fault){VERDICT_UNSURE,
 			TEXT(in, "its service is unsure: %s", standing_words(s).text)};
@@ -153,12 +207,12 @@ static struct fault check_way_in(const struct site_input *in, const struct site_
 static struct fault check_node(
 	const struct site_input *in, const struct site_node *n, const struct site *site)
 {
+	const struct fault own = worse_of(check_certificate(in, n, site), check_way_in(in, n));
 	struct parts targets = {no_fault};
 
 	for (const struct site_target *t = site->targets; t; t = t->next)
 		add_part(&targets, check_target(in, n, t));
-	return worse_of(
-		worse_of(sum_of(targets), check_certificate(in, n, site)), check_way_in(in, n));
+	return worse_of(sum_of(targets), blame_node(in, n, own));
 }
 
 /* ---- all nodes ---- */
@@ -198,6 +252,9 @@ static struct fault lack_of_entrance(
 		TEXT(in, "vipctl pool status %s", in->pool->pool)};
 	char address[IP_ADDR_STRLEN];
 
+	for (const struct site_node *n = in->nodes; n < in->nodes + in->n_nodes; n++)
+		if (n->report.error || n->report.addresses[which].error)
+			f = blame_node(in, n, f);
 	for (const struct site_node *n = in->nodes; n < in->nodes + in->n_nodes; n++) {
 		const char *why =
 			n->is_unattended ? "vipd does not run" : n->report.addresses[which].error;
@@ -229,9 +286,10 @@ static struct fault find_dead_end(const struct site_input *in)
 	}
 	if (!dead || in->pool->addresses[0].family || n_running >= in->pool->count)
 		return no_fault;
-	return (struct fault){VERDICT_DEGRADED,
-		TEXT(in, "HAProxy does not answer on %s", dead->host),
-		TEXT(in, "vipctl pool status %s", in->pool->pool)};
+	return blame_node(in, dead,
+		(struct fault){VERDICT_DEGRADED,
+			TEXT(in, "HAProxy does not answer on %s", dead->host),
+			TEXT(in, "vipctl pool status %s", in->pool->pool)});
 }
 
 static struct fault check_site(const struct site_input *in, const struct site *site)
@@ -254,5 +312,5 @@ struct site_standing site_judge(const struct site_input *in, const struct site *
 {
 	const struct fault f = check_site(in, site);
 
-	return (struct site_standing){in->pool->pool, site, f.verdict, f.text, f.fix};
+	return (struct site_standing){in->pool->pool, site, f.verdict, f.text, f.fix, f.culprits};
 }

@@ -22,7 +22,8 @@
 
 /* This describes a node that may run the pool, with what it reports about the pool. */
 struct site_node {
-	const char *host; /* Texts call the node by this name. */
+	const char *host;              /* Texts call the node by this name. */
+	const struct ip_addr *address; /* The address is NULL for this node. */
 	struct pool_report report;
 	/* The node's vipd has been away for so long that its kernel has dropped the pool's
 	 * address. */
@@ -49,6 +50,8 @@ struct site_standing {
 	const struct site *site;
 	enum verdict verdict;
 	const char *text, *fix; /* Each text is NULL if there is nothing to say. */
+	/* These hosts cause the verdict. The set is NULL or empty if none is known. */
+	const struct culprits *culprits;
 };
 
 /* Returns whether the pool's visitors arrive at a node that runs the pool. */

@@ -262,6 +262,63 @@ struct standing *standing_new(const struct why_input *in, const struct vip *vip)
 	return s;
 }
 
+/* ---- the culprits ---- */
+
+/* Adds the host of backend `i`, unless the backend runs on another machine than the node that offers it. */
+static void blame_host(const struct standing *s, size_t i, struct culprits *to)
+{
+	const struct vip_backend *b = &s->vip->backends[i];
+
+	if (!options_or_none(b->options)->elsewhere)
+		culprits_add(to, s->in->node, &b->agent);
+}
+
+/* Returns whether something is wrong with backend `i` that nobody has intended. */
+static bool is_at_fault(const struct standing *s, size_t i)
+{
+	const uint32_t of_standby = REASON_TASK | REASON_CHECK_FAILS | REASON_NO_PRIMARY;
+	const struct backend_standing *b = &s->backends[i];
+	const struct vip_backend *of = &s->vip->backends[i];
+
+	if (b->faults & REASONS_HOST || b->task_health == WEIGHT_KILLING ||
+		readiness_drained(s->in->readiness, of))
+		return false;
+	if (!options_or_none(of->options)->primary)
+		return b->blamed;
+	if (of->port == s->holder.port && ip_addr_equal(&of->address, &s->holder.address))
+		return b->blamed || (s->trouble.id && !s->trouble.is_warning);
+	return b->blamed && b->faults & ~of_standby;
+}
+
+void standing_blame(const struct standing *s, struct culprits *to)
+{
+	if (s->obstacle || standing_is_cut_off(s)) {
+		to->has_this_node = true;
+		return;
+	}
+	if (s->crashing_host)
+		culprits_add(to, s->in->node, s->crashing_host);
+	if (s->none_answers)
+		standing_blame_used(s, to);
+	for (size_t i = 0; i < s->vip->n_backends; i++) {
+		if (!is_at_fault(s, i))
+			continue;
+		if (s->backends[i].faults == REASON_UNREACHABLE)
+			to->has_this_node = true;
+		else
+			blame_host(s, i, to);
+	}
+}
+
+void standing_blame_used(const struct standing *s, struct culprits *to)
+{
+	for (size_t i = 0; i < s->vip->n_backends; i++)
+		if (s->backends[i].weight)
+			blame_host(s, i, to);
+}
+
+/* ---- memory ---- */
+
 struct arena *standing_texts(struct standing *s)
 {
 	if (!s->texts)

@@ -9,6 +9,7 @@
  * Views, problems and events only print the standing: tests/golden/check_rooms.py lets no other
  * folder of inspect/ read the judge's reasons. This module is pure.
  */
+#include "agent/inspect/standing/culprits.h"
 #include "agent/inspect/standing/primaries.h"
 
 /* The verdicts on a VIP are ordered from best to worst. */
@@ -101,6 +102,12 @@ struct standing *standing_new(const struct why_input *in, const struct vip *vip)
 struct standing *standing_new_for_pool(const struct why_input *in, const struct vip *service);
 void standing_cleanup(struct standing **s);
 #define AUTO_STANDING CLEANUP(standing_cleanup)
+
+/* Adds the hosts that cause the VIP's faults to `to`. This node is one if it has an obstacle, or
+ * cannot reach a backend. A drain, a task that is being killed and a host that is down add none. */
+void standing_blame(const struct standing *s, struct culprits *to);
+/* Adds the hosts of the backends that get connections, for a fault that all of these show. */
+void standing_blame_used(const struct standing *s, struct culprits *to);
 
 /* ---- Texts live as long as the standing, and are NULL if there is nothing to say. ---- */
 
