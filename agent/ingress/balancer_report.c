@@ -94,7 +94,8 @@ static json_object *find_only_errors(const struct balancer *b, const struct inst
 
 	for (size_t k = 0; k < n && json_object_object_length(names) < ONLY_ERRORS_MAX; k++)
 		if (str_equal(list[k].pool, i->name) &&
-			statistics_has_only_errors(&list[k], instance_has_login(i, list[k].backend)))
+			statistics_has_only_errors(
+				&list[k], instance_has_login(i, list[k].backend)))
 			json_object_object_add(
 				names, list[k].backend, json_object_new_boolean(true));
 	return json_object_object_length(names) ? STEAL(names) : NULL;

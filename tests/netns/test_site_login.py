@@ -10,6 +10,7 @@ import termios
 
 import pytest
 import sites as world
+from authority import Authority
 from browser import CHROMIUM, Browser
 from cluster import VIPCTL, Cluster, wait_until
 from sites import SHOP
@@ -115,6 +116,19 @@ def test_a_browser_logs_in(sites, tmp_path):
         browser.wait("document.body && document.body.innerText.includes('authorization')", 60)
         assert browser.run("fetch('/next', {method: 'POST'}).then(answer => answer.status)") == 200
         assert browser.prompts == [(f"https://{SHOP}", SHOP)]
+
+
+@pytest.mark.long
+def test_a_certificate_is_ordered_and_renewed():
+    with Cluster(nodes=2) as cluster:
+        sites, authority = world.Sites(cluster), Authority(cluster, 86400)
+        sites.start(acme_directory=authority.url, acme_accept_terms="yes").run_app("web", 8080)
+        authority.resolve(SHOP, sites.public)
+        sites.vipctl("expose", "web:8080", "--https", SHOP, "--login=ann", input=PASSWORD)
+        first = authority.certificate(sites.public, SHOP)
+        sites.vipctl("pool", "renew", SHOP)
+        wait_until(lambda: authority.serial(sites.public, SHOP) not in (None, first), "it has a new certificate", 60)
+        assert sites.curl("/", "-k").status == 401
 
 
 @pytest.mark.quick

@@ -70,8 +70,14 @@ def test_a_visitor_stays_with_one_server():
         sites.expose("api:80", "other.example.com")
         assert reloads(sites.folder) > before and servers() == first
 
-        sites.apps[first[0].pop()].kill()
-        assert visit(sites, "ann", "/", sites.public) == first[1]
+        [anns], [bobs] = first[:2]
+        sites.vipctl("drain", f"{sites.private.address}:{anns}")
+        wait_until(lambda: visit(sites, "ann", "/", sites.public) == {bobs}, "the visitor leaves a drained server")
+        sites.vipctl("undrain", f"{sites.private.address}:{anns}")
+        wait_until(lambda: sites.seen("/")["app"] == anns, "the server is back")
+        assert visit(sites, "ann", "/", sites.public) == {bobs}
+        sites.apps[bobs].kill()
+        assert visit(sites, "ann", "/", sites.public) == {anns}
 
 
 @pytest.mark.long

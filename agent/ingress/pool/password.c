@@ -11,7 +11,8 @@
 #define BCRYPT_COST_MAX 6
 
 #define NEVER_FITS "is no hash that HAProxy can check, so every password gets 401"
-#define COSTLY "is a hash that takes HAProxy long to compute for each request, which slows all sites"
+#define COSTLY \
+	"is a hash that takes HAProxy long to compute for each request, which slows all sites"
 
 /* A method of libcrypt, as crypt(5) describes it. */
 static const struct method {

@@ -362,8 +362,10 @@ static void remark_paths(struct planner *p, const struct exposure *x, const stru
 					  b->path, text));
 		else if (login->user && (p->request->password || p->request->ends_login) &&
 			 !site_login_equal(login, &e->options.login))
-			remark(p, xasprintf("%s%s keeps its own login, with the password that it had.",
-					  b->host, b->path));
+			remark(p,
+				xasprintf(
+					"%s%s keeps its own login, with the password that it had.",
+					b->host, b->path));
 	}
 }
 
@@ -436,7 +438,8 @@ static void drop_idle_address(struct planner *p, struct known *k)
  * Returns whether the site `exact` gets the requests for the path of the wildcard site `wild`, at its own host name.
  * That can happen because an exact host name wins over a wildcard.
  */
-static bool hides(const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
+static bool hides(
+	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
 {
 	const struct entrance there = {.host = exact->host, .path = wild->path};
 
@@ -455,7 +458,8 @@ static bool bypasses_login(
 	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
 {
 	return wild->options.login.user &&
-	       !site_login_equal(&exact->options.login, &wild->options.login) && hides(x, exact, wild);
+	       !site_login_equal(&exact->options.login, &wild->options.login) &&
+	       hides(x, exact, wild);
 }
 
 /* Refuses a new site that would bypass a wildcard's --login, unless the user has given that option. */
@@ -466,13 +470,17 @@ static bool check_wildcard_logins(
 
 	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++)
 		if (is_new && !has_chosen && bypasses_login(x, e, b))
-			return refuse(p,
-				xasprintf("this would open %s%s, past the --login of %s%s.\n"
-					  "Expose that path first, or add --login=USER or --login=none.",
-					e->host, str_or(b->path, ""), b->host, str_or(b->path, "")));
+			return refuse(
+				p, xasprintf("this would open %s%s, past the --login of %s%s.\n"
+					     "Expose that path first, or add --login=USER or "
+					     "--login=none.",
+					   e->host, str_or(b->path, ""), b->host,
+					   str_or(b->path, "")));
 		else if (bypasses_login(x, b, e))
-			remark(p, xasprintf("%s%s does not get this login, because an exact name wins.",
-					  b->host, str_or(e->path, "")));
+			remark(p,
+				xasprintf(
+					"%s%s does not get this login, because an exact name wins.",
+					b->host, str_or(e->path, "")));
 	return true;
 }
 
@@ -515,8 +523,9 @@ static void plan_proxies(struct planner *p)
 	if (!check_web(p, k))
 		return;
 	if (!exposure_has_web(&k->x)) {
-		refuse(p, xstrdup("no site is exposed yet.\nAdd --trusted-proxies to the command for "
-				  "the first one: vipctl expose VIP:PORT --https NAME"));
+		refuse(p,
+			xstrdup("no site is exposed yet.\nAdd --trusted-proxies to the command for "
+				"the first one: vipctl expose VIP:PORT --https NAME"));
 		return;
 	}
 	take_proxies(p, k);

@@ -62,7 +62,8 @@ void remark_old_nodes(const struct options *o, const struct exposure *x)
 
 	FOR_ITEMS (node, nodes)
 		if (!get_bool(node, "left") &&
-			strverscmp(get_text(node, "software", FIRST_WITH_LOGIN), FIRST_WITH_LOGIN) < 0 &&
+			strverscmp(get_text(node, "software", FIRST_WITH_LOGIN), FIRST_WITH_LOGIN) <
+				0 &&
 			n++ == 0)
 			first = get_text(node, "label", "?");
 	if (n > 0)

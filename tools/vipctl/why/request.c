@@ -23,7 +23,8 @@ void why_try_request(const char *socket, json_object *o, struct findings *found)
 		findings_add(found, SEVERITY_OK, NULL, NULL, "a request by %s gets %s", port, text);
 	else if (outcome == TRIAL_LOGIN)
 		findings_add(found, SEVERITY_NOTE, NULL, NULL,
-			"the site asks for a password, so vipctl has not seen the backend's answer; "
+			"the site asks for a password, so vipctl has not seen the backend's "
+			"answer; "
 			"curl -u USER shows it");
 	else if (outcome == TRIAL_REFUSED)
 		findings_add(found, SEVERITY_WARNING, NULL, "try it from a client that may use it",

@@ -7,7 +7,7 @@
 #include "agent/inspect/findings.h"
 #include "tools/vipctl/doctor/facts.h"
 
-#define FIX_PROXIES                                                                           \
+#define FIX_PROXIES                                                                             \
 	"name its networks: vipctl expose --trusted-proxies=NETS, or trustedProxies in a pool " \
 	"of your own"
 

@@ -53,8 +53,10 @@ static void try_address(
  */
 static void try_front(const char *address, json_object *request, struct findings *found)
 {
-	AUTO_FREE char *endpoint = join_endpoint(address, (int)get_int(request, "port")), *text = NULL;
-	const struct trial_request visit = {get_text(request, "url", ""), endpoint, .as_browser = true};
+	AUTO_FREE char *endpoint = join_endpoint(address, (int)get_int(request, "port")),
+		       *text = NULL;
+	const struct trial_request visit = {
+		get_text(request, "url", ""), endpoint, .as_browser = true};
 
 	if (trial_request_send(&visit, &text) == TRIAL_CIRCLE)
 		findings_add(found, SEVERITY_ERROR, NULL,
