@@ -98,8 +98,8 @@ def test_labels_cannot_break_the_configuration(public):
             {"HAPROXY_0_HTTP_BACKEND_REDIR": "/a%20b%", "HAPROXY_0_HTTP_BACKEND_PROXYPASS_PATH": "/%+,=:@"},
             {"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL": " ".join(f"10.{i}.0.0/16" for i in range(100))},
             {"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL": "::ffff:1.2.3.4/120 ::/0 10.0.0.0/008 1.2.3.4/0"},
-            {"HAPROXY_0_AUTH": "if:-:$5$rounds=1$$" + "x" * 43},
-            {"HAPROXY_0_AUTH": "unless:password:$1$" + "x" * 22},
+            {"HAPROXY_0_AUTH": "if:-:$5$rounds=1$$"},
+            {"HAPROXY_0_AUTH": "unless:password:$1$"},
             {"HAPROXY_0_PORT": "11001", "HAPROXY_0_MODE": "tcp", "HAPROXY_0_BALANCE": "uri"},
             {"HAPROXY_0_PORT": "11004", "HAPROXY_0_BIND_ADDR": "::ffff:127.0.0.1"},
             {"HAPROXY_0_PORT": "11000"}]):

@@ -88,12 +88,25 @@ def test_the_401_is_neither_a_fault_nor_the_backends_answer(sites):
 def test_a_firewall_before_the_backend_does_not_undo_the_login(sites):
     sites.expose("web:8080", "walled.example.com")
     sites.private.run("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; };"
-                      "add rule ip t c iif lo tcp dport 8080 reject with tcp reset'")
+                      "add rule ip t c iif lo tcp dport 8080 tcp flags psh reject with tcp reset'")
     try:
         sites.expose("web:8080", "walled.example.com", "--login=ann", input=PASSWORD)
+        sites.private.run("nft add rule ip t c iif lo tcp dport 8080 reject with tcp reset")
+        sites.expose("web:8080", "walled.example.com", "--access-log")
     finally:
         sites.private.run("nft delete table ip t")
     assert sites.curl("https://walled.example.com/").status == 401
+
+
+@pytest.mark.long
+def test_a_mistake_behind_a_login_is_taken_back(sites):
+    site, tls = "safe.example.com", ["--backend-tls=safe.example.com", "--backend-ca=root.pem"]
+    sites.run_app("safe", 8444, "http", sites.secrets / "wild.pem")
+    sites.expose("safe:8444", site, *tls, "--login=ann", input=PASSWORD)
+    for mistake in tls[:1], []:
+        said = sites.expose("safe:8444", site, *mistake, "--login=ann", input=PASSWORD, status=1)
+        assert "taking the change back" in said and "is as it was" in said
+        wait_until(lambda: sites.curl(f"https://{site}/", *ANN).status == 200, "the site works again")
 
 
 @pytest.mark.long
@@ -161,8 +174,10 @@ def test_no_path_is_opened_by_mistake(node):
 
 
 def test_no_exact_name_gets_past_a_wildcards_login(node):
-    expose(node, SHOP)
-    assert f"{SHOP} does not get this login" in expose(node, WILD, "--login=ann", input="x")
+    for site in SHOP, "api.example.com/v1":
+        expose(node, site)
+    said = expose(node, WILD, "--login=ann", input="x")
+    assert f"{SHOP} does not get the login" in said and "api.example.com/v1 does not get the login" in said
     assert "keeps the login of ann" in expose(node, "a.example.com")
     expose(node, f"{WILD}/admin", "--login=bob", input="y")
     assert "would open b.example.com/admin" in expose(node, "b.example.com")
@@ -170,6 +185,8 @@ def test_no_exact_name_gets_past_a_wildcards_login(node):
     for site in "b.example.com/admin", "b.example.com":
         expose(node, site)
     assert [logins(node)[name][0] for name in ("b.example.com:admin", "b.example.com")] == ["bob", "ann"]
+    said = expose(node, "c.example.com", "--login=none")
+    assert "c.example.com/admin does not get the login" in said and said.count("does not get") == 1
 
 
 def test_mistakes_change_nothing(node):

@@ -241,8 +241,10 @@ static void test_mistakes(void **state)
 	assert_granted(TASK_A "HAPROXY_0_AUTH=r:u:$6$rounds=999999999$a$b is not REALM:USER:HASH "
 			      "with a hash of mkpasswd -m sha-256 or the like" WITHHELD,
 		HOST, "HAPROXY_0_AUTH", "r:u:$6$rounds=999999999$a$b");
-	assert_granted(TASK_A "HAPROXY_0_AUTH=r:u:$5$salt$cut is not REALM:USER:HASH "
-			      "with a hash of mkpasswd -m sha-256 or the like" WITHHELD,
+	assert_granted(TASK_A "HAPROXY_0_AUTH=r:u:$5$salt$cut is no hash that HAProxy can check, so "
+			      "every password gets 401\n" WISH(ROUTE
+				      ",\"backend\":{\"auth\":{\"realm\":\"r\",\"user\":\"u\","
+				      "\"password\":\"$5$salt$cut\"}}"),
 		HOST, "HAPROXY_0_AUTH", "r:u:$5$salt$cut");
 	assert_granted(TASK_A "HAPROXY_0_MODE=tcp cannot ask for a password" WITHHELD,
 		"HAPROXY_0_AUTH", "r:u:" HASH, NULL, NULL);

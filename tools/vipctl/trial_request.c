@@ -199,6 +199,10 @@ enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_
 	/* An empty file name makes curl keep cookies in memory. */
 	curl_easy_setopt(easy, CURLOPT_COOKIEFILE, "");
 	curl_easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
+	if (r->user && r->password) {
+		curl_easy_setopt(easy, CURLOPT_USERNAME, r->user);
+		curl_easy_setopt(easy, CURLOPT_PASSWORD, r->password);
+	}
 	if (r->grpc)
 		headers = make_call(easy, url);
 	outcome = ask(&t, ret_text);

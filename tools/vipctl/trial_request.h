@@ -17,13 +17,14 @@ struct trial_request {
 	bool as_browser;
 	/* This time is added to the timeout, for distant nodes (distance.h). */
 	nsec_t allowance;
+	const char *user, *password; /* The request logs in with these, unless one is NULL. */
 };
 
 enum trial_outcome {
 	TRIAL_ANSWERED, /* The application has answered, and no outcome below applies. */
 	/* HAProxy denies this node access, so nothing is known about the application. */
 	TRIAL_REFUSED,
-	TRIAL_LOGIN,     /* HAProxy asks for a password, with the same result. */
+	TRIAL_LOGIN,     /* HAProxy asks for a password, so the application has got no request. */
 	TRIAL_UNREACHED, /* No connection could be made. */
 	TRIAL_FAILED,
 	/* The remaining outcomes occur only with `as_browser`. */

@@ -360,6 +360,7 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 	const struct entrance *e = &r->entrance;
 	AUTO_FREE char *url = xasprintf("https://%s%s", e->host, str_or(e->path, ""));
 	AUTO_FREE char *nodes = NULL, *destination = NULL;
+	struct entrance *site;
 	int status = make_change(&c);
 	bool ready, taken_back;
 
@@ -367,13 +368,19 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 		return status;
 	(void)exposure_read(get(c.pool, "document"), &stored);
 	/* Go on with the site as it is stored, which includes the options that it has inherited. */
-	if (exposure_find(&stored, e))
-		e = exposure_find(&stored, e);
+	site = exposure_find(&stored, e);
+	if (site) {
+		site->options.login.password = e->options.login.password;
+		e = site;
+	}
 	ready = wait_for_name(&c);
 	if (ready && !vip_exists)
 		tell_lines("%s will work as soon as that VIP exists", url);
 	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
 	taken_back = !ready && take_back(&c);
+	if (taken_back && r->entrance.options.login.user)
+		tell_lines(
+			"warning: --login was taken back, too, so access to %s is as it was", url);
 	nodes = expose_nodes(c.pool, "host");
 	destination = e->options.at[0] ? entrance_addresses(&e->options, " and ")
 				       : expose_destination(c.pool);
@@ -460,8 +467,8 @@ static bool read_login(struct arena *arena, struct expose_request *r)
 
 	if (!login->user)
 		return true;
-	r->password = login_read_password(arena, login->user);
-	login->hash = r->password ? login_hash(arena, r->password) : NULL;
+	login->password = login_read_password(arena, login->user);
+	login->hash = login->password ? login_hash(arena, login->password) : NULL;
 	return login->hash != NULL;
 }
 

@@ -297,7 +297,7 @@ static bool is_hash(const char *text)
 	if (strncmp(text, "$1$", 3) != 0 && strncmp(text, "$5$", 3) != 0 &&
 		strncmp(text, "$6$", 3) != 0)
 		return false;
-	return !password_find_flaw(text);
+	return !password_is_costly(text);
 }
 
 /* REALM:USER:HASH */
@@ -317,7 +317,8 @@ static const char *take_auth(struct reading *r, const char *value)
 	json_object_object_add(auth, "user", json_object_new_string(user));
 	json_object_object_add(auth, "password", json_object_new_string(copy));
 	set_option(r, "auth", auth);
-	return NULL;
+	/* An incomplete hash keeps its route, so that the path stays closed. */
+	return password_find_flaw(copy);
 }
 
 /* "10.0.0.0/8" */

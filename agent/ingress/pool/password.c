@@ -38,8 +38,22 @@ static bool has_digits(const char *text, size_t n)
 	return strspn(text, DIGITS) == n && !text[n];
 }
 
-static bool is_costly(const struct method *m, const char *settings)
+static const struct method *find_method(const char *hash)
 {
+	for (size_t i = 0; i < ARRAY_SIZE(methods); i++)
+		if (str_starts_with(hash, methods[i].prefix))
+			return &methods[i];
+	return NULL;
+}
+
+bool password_is_costly(const char *hash)
+{
+	const struct method *m = find_method(hash);
+	const char *settings;
+
+	if (!m)
+		return false;
+	settings = hash + strlen(m->prefix);
 	if (m->cost == COST_BY_ROUNDS && str_starts_with(settings, "rounds="))
 		return strtoul(settings + strlen("rounds="), NULL, 10) > ROUNDS_MAX;
 	if (m->cost == COST_OF_BCRYPT)
@@ -49,12 +63,9 @@ static bool is_costly(const struct method *m, const char *settings)
 
 const char *password_find_flaw(const char *hash)
 {
-	for (const struct method *m = methods; m < methods + ARRAY_SIZE(methods); m++) {
-		if (!str_starts_with(hash, m->prefix))
-			continue;
-		if (!has_digits(strrchr(hash, '$') + 1, m->n_digits))
-			return NEVER_FITS;
-		return is_costly(m, hash + strlen(m->prefix)) ? COSTLY : NULL;
-	}
-	return has_digits(hash, DES_LENGTH) ? NULL : NEVER_FITS;
+	const struct method *m = find_method(hash);
+
+	if (m ? !has_digits(strrchr(hash, '$') + 1, m->n_digits) : !has_digits(hash, DES_LENGTH))
+		return NEVER_FITS;
+	return password_is_costly(hash) ? COSTLY : NULL;
 }

@@ -315,10 +315,21 @@ static void remark_addresses(struct planner *p, const struct exposure *x, const 
 	}
 }
 
+static const struct site_login *typed_login(const struct planner *p)
+{
+	return &p->request->entrance.options.login;
+}
+
+/* Returns whether the command has --login, with a user or with "none". */
+static bool chooses_login(const struct planner *p)
+{
+	return typed_login(p)->user || p->request->ends_login;
+}
+
 static bool has_typed_login(const struct planner *p, const struct entrance *e)
 {
-	return e && str_equal(e->options.login.user, p->request->entrance.options.login.user) &&
-	       login_fits(p->request->password, e->options.login.hash);
+	return e && str_equal(e->options.login.user, typed_login(p)->user) &&
+	       login_fits(typed_login(p)->password, e->options.login.hash);
 }
 
 /*
@@ -331,7 +342,7 @@ static void take_login(struct planner *p, const struct exposure *x, struct entra
 	const struct entrance *so_far = old ? old : above;
 	AUTO_FREE char *text = entrance_text(e);
 
-	if (p->request->password) {
+	if (typed_login(p)->password) {
 		if (has_typed_login(p, above))
 			e->options.login = above->options.login;
 		else if (has_typed_login(p, old))
@@ -360,7 +371,7 @@ static void remark_paths(struct planner *p, const struct exposure *x, const stru
 		if (e->options.login.user && !login->user && !b->redirect)
 			remark(p, xasprintf("%s%s asks for no password, although %s does.", b->host,
 					  b->path, text));
-		else if (login->user && (p->request->password || p->request->ends_login) &&
+		else if (login->user && chooses_login(p) &&
 			 !site_login_equal(login, &e->options.login))
 			remark(p,
 				xasprintf(
@@ -434,6 +445,13 @@ static void drop_idle_address(struct planner *p, struct known *k)
 	k->x.address = k->x.address6 = NULL;
 }
 
+/* Returns whether the wildcard site `wild` matches the host name of the site `exact`. */
+static bool belongs_to(const struct entrance *exact, const struct entrance *wild)
+{
+	return *wild->host == '*' && *exact->host != '*' &&
+	       str_equal(strchrnul(exact->host, '.'), wild->host + 1);
+}
+
 /*
  * Returns whether the site `exact` gets the requests for the path of the wildcard site `wild`, at its own host name.
  * That can happen because an exact host name wins over a wildcard.
@@ -443,8 +461,7 @@ static bool hides(
 {
 	const struct entrance there = {.host = exact->host, .path = wild->path};
 
-	return *wild->host == '*' && *exact->host != '*' &&
-	       str_equal(strchrnul(exact->host, '.'), wild->host + 1) &&
+	return belongs_to(exact, wild) &&
 	       (exposure_find(x, &there) ?: exposure_find_above(x, &there)) == exact;
 }
 
@@ -454,33 +471,40 @@ static bool bypasses_allow(
 	return wild->options.allow && !exact->options.allow && hides(x, exact, wild);
 }
 
+/* Returns whether the site `exact` gets some requests for the wildcard's path, and lacks the wildcard's login. */
 static bool bypasses_login(
 	const struct exposure *x, const struct entrance *exact, const struct entrance *wild)
 {
+	const struct entrance there = {ENTRANCE_NAME, exact->host, .path = wild->path};
+
 	return wild->options.login.user &&
 	       !site_login_equal(&exact->options.login, &wild->options.login) &&
-	       hides(x, exact, wild);
+	       (hides(x, exact, wild) ||
+		       (belongs_to(exact, wild) && entrance_is_below(exact, &there)));
 }
 
-/* Refuses a new site that would bypass a wildcard's --login, unless the user has given that option. */
+/* Refuses a new site that would bypass a wildcard's --login, unless the command has that option. */
 static bool check_wildcard_logins(
 	struct planner *p, const struct exposure *x, const struct entrance *e, bool is_new)
 {
-	bool has_chosen = p->request->password || p->request->ends_login;
+	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++) {
+		const struct entrance *exact = *e->host == '*' ? b : e, *wild = exact == e ? b : e;
+		AUTO_FREE char *name = entrance_text(wild);
+		bool is_hidden = hides(x, exact, wild);
+		const char *path = str_or(is_hidden ? wild->path : exact->path, "");
 
-	for (const struct entrance *b = x->list; b && b < x->list + x->n; b++)
-		if (is_new && !has_chosen && bypasses_login(x, e, b))
-			return refuse(
-				p, xasprintf("this would open %s%s, past the --login of %s%s.\n"
-					     "Expose that path first, or add --login=USER or "
-					     "--login=none.",
-					   e->host, str_or(b->path, ""), b->host,
-					   str_or(b->path, "")));
-		else if (bypasses_login(x, b, e))
-			remark(p,
-				xasprintf(
-					"%s%s does not get this login, because an exact name wins.",
-					b->host, str_or(e->path, "")));
+		if (!bypasses_login(x, exact, wild))
+			continue;
+		if (exact == e && is_hidden && is_new && !chooses_login(p))
+			return refuse(p, xasprintf("this would open %s%s, past the --login of %s.\n"
+						   "Expose that path first, or add --login=none.",
+						 e->host, path, name));
+		/* The user knows the login of the very path that the command names. */
+		if (wild == e || (is_hidden && !str_equal(wild->path, e->path)))
+			remark(p, xasprintf("%s%s does not get the login of %s, because an exact "
+					    "name wins.",
+					  exact->host, path, name));
+	}
 	return true;
 }
 

@@ -23,8 +23,6 @@ struct expose_request {
 	const char *proxies;
 	bool allows_all; /* With --allow=all, the entrance drops its list of allowed networks. */
 	bool ends_login; /* With --login=none, the site no longer asks for a password. */
-	/* The user has typed this password for --login, and the entrance has a new hash of it. It may be NULL. */
-	const char *password;
 	/* With --certificate=auto, vipd orders a certificate in place of the operator's file. */
 	bool orders_certificate;
 	/* With --address=all, the entrance is no longer limited to certain addresses. */

@@ -69,7 +69,8 @@ void remark_old_nodes(const struct options *o, const struct exposure *x)
 	if (n > 0)
 		tell_lines("warning: %s%s a vipd before " FIRST_WITH_LOGIN
 			   ", which serves --login and --sticky. But its vipctl takes pool %s for "
-			   "edited, and refuses to change any site. Change sites on this node, or "
-			   "upgrade; do not delete the pool.",
+			   "edited, and refuses to change any site. Change sites on an upgraded "
+			   "node, and "
+			   "do not delete the pool.",
 			first, n > 1 ? " and other nodes have" : " has", x->name);
 }

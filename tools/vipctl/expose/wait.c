@@ -439,10 +439,11 @@ static enum trial_outcome ask_site(const struct options *o, json_object *pool,
 	AUTO_FREE char *nodes = expose_nodes(pool, "address");
 	AUTO_FREE char *node = xstrndup(nodes, strcspn(nodes, ",")),
 		       *port = join_endpoint(str_or(e->options.at[0], node), 443);
-	enum trial_outcome outcome =
-		trial_request_send(&(struct trial_request){url, port, e->options.grpc,
-					   .allowance = distance_allowance(o->socket)},
-			ret_text);
+	enum trial_outcome outcome = trial_request_send(
+		&(struct trial_request){url, port, e->options.grpc,
+			.allowance = distance_allowance(o->socket), .user = e->options.login.user,
+			.password = e->options.login.password},
+		ret_text);
 	bool is_denied = outcome == TRIAL_REFUSED || outcome == TRIAL_LOGIN;
 
 	/* Ask the backends instead if HAProxy denies this node, or the site's own address cannot be reached here. */
@@ -513,7 +514,8 @@ unsigned int expose_find_working(const struct options *o, json_object *pool,
 {
 	CLEANUP(exposure_done) struct exposure x = {0};
 	AUTO_FREE char *url = xasprintf("https://%s%s", e->host, str_or(e->path, "")), *text = NULL;
-	const struct entrance *site;
+	const struct entrance *found;
+	struct entrance site;
 	unsigned int working = 0;
 	char buf[IP_ADDR_STRLEN];
 
@@ -525,15 +527,19 @@ unsigned int expose_find_working(const struct options *o, json_object *pool,
 			working |= WORKING_ADDRESS;
 	}
 	(void)exposure_read(get(pool, "document"), &x);
-	site = exposure_find(&x, e) ? exposure_find(&x, e) : exposure_find_above(&x, e);
+	found = exposure_find(&x, e) ? exposure_find(&x, e) : exposure_find_above(&x, e);
+	if (!found)
+		return working & wanted;
+	site = *found;
+	site.options.login.password = e->options.login.password;
 	/*
 	 * Test a site that is bound to an address only while a node holds that address; else another machine might
 	 * answer.
 	 */
-	if (wanted & WORKING_SITE && site && !site->port &&
-		working & (site->options.at[0] ? WORKING_ADDRESS : WORKING_POOL) &&
-		(site->redirect ||
-			answers_within(o, pool, site, url, patient ? ANSWER_PATIENCE : 0, &text)))
+	if (wanted & WORKING_SITE && !site.port &&
+		working & (site.options.at[0] ? WORKING_ADDRESS : WORKING_POOL) &&
+		(site.redirect ||
+			answers_within(o, pool, &site, url, patient ? ANSWER_PATIENCE : 0, &text)))
 		working |= WORKING_SITE;
 	return working & wanted;
 }

@@ -15,6 +15,8 @@
 #include "tools/vipctl/why/trials.h"
 #include "tools/vipctl/why/visitor.h"
 
+/* A router with NAT often drops what a host inside sends to its public address, so the wait for that is short. */
+#define FRONT_SECONDS 1
 #define FIX_CERTIFICATE \
 	"vipctl expose lists the certificates; vipctl doctor --all names their faults"
 
@@ -57,7 +59,11 @@ static void try_front(const char *address, json_object *request, struct findings
 		       *text = NULL;
 	const struct trial_request visit = {
 		get_text(request, "url", ""), endpoint, .as_browser = true};
+	int fd = visitor_connect(address, request, FRONT_SECONDS);
 
+	if (fd < 0)
+		return;
+	close(fd);
 	if (trial_request_send(&visit, &text) == TRIAL_CIRCLE)
 		findings_add(found, SEVERITY_ERROR, NULL,
 			"if that is a load balancer that ends TLS, let it set X-Forwarded-Proto, "
