@@ -99,7 +99,8 @@ def test_it_names_the_cause(overlay, services, host):
     listener = "import signal, socket; s = socket.create_server(('127.0.0.1', 82)); signal.pause()"
     process = Process("listener", [sys.executable, "-c", listener], host.node.dir / "listener", host.node.netns)
     try:
-        assert "0.0.0.0" in host.says("127.0.0.1 only", "local:82")
+        said = host.says("127.0.0.1 only", "local:82")
+        assert f"its host's address {host.node.address}" in said and "0.0.0.0" not in said
     finally:
         process.kill()
     assert "allow rule" in host.says("is refused", "theirs:8080", status=1)
