@@ -43,6 +43,7 @@ def upgrade(sites, at, cookie=""):
     return dict(line.split(": ") for line in lines if line)
 
 
+@pytest.mark.quick
 def test_a_visitor_stays_with_one_server():
     def servers():
         found = [set(), set(), set(), set()]

@@ -27,9 +27,11 @@ static void test_real_hashes(void **state)
 		{"$2y$05$saltsaltsaltsaltsaltsO"}, {"$2b$06$saltsaltsaltsaltsaltsO"},
 		{"$2b$08$saltsaltsaltsaltsaltsO", true}, {"$6$rounds=10001$salt", true},
 		{"$y$j9T$saltsalt", true}};
+	static struct crypt_data data;
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		AUTO_FREE char *hash = xstrdup(crypt("secret", cases[i].settings));
+		AUTO_FREE char *hash =
+			xstrdup(crypt_rn("secret", cases[i].settings, &data, sizeof(data)));
 		AUTO_FREE char *longer = xasprintf("%s ", hash);
 
 		assert_flaw(hash, cases[i].is_costly ? "long to compute" : NULL);
