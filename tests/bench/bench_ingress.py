@@ -79,11 +79,11 @@ class Plain:
             self.haproxy = self.node.spawn("plain", ["haproxy", "-W", "-f", self.config])
 
 
-def processor_time(way):
-    """Of all processes of this HAProxy so far, in seconds."""
+def processor_time(node):
+    """Of all processes of this node's HAProxy so far, in seconds."""
     from cluster import netns_pids
     ticks = 0
-    for pid in netns_pids(way.node.netns):
+    for pid in netns_pids(node.netns):
         with open(f"/proc/{pid}/stat") as f:
             name, _, fields = f.read().rpartition(") ")
         if name.endswith("(haproxy"):
@@ -101,7 +101,7 @@ def served_by(client, way, tasks):
 
 
 def measure(client, ways):
-    reports, spent = {way: [] for way in ways}, {way: processor_time(way) for way in ways}
+    reports, spent = {way: [] for way in ways}, {way: processor_time(way.node) for way in ways}
     for _ in range(ROUNDS):
         for way in ways + ways[::-1]:
             reports[way].append(client.load(f"{way.node.address}:80", connections=16, duration=SECONDS).wait())
@@ -110,7 +110,8 @@ def measure(client, ways):
         print(f"{way.name:14} {statistics.median(r['requests']['per_second'] for r in reports[way]):7.0f} requests/s   "
               f"latency {statistics.median(r['request_us']['p50'] for r in reports[way]):5.0f} us, "
               f"{statistics.median(r['request_us']['p99'] for r in reports[way]):6.0f} us at 99 %   "
-              f"HAProxy needs {1e6 * (processor_time(way) - spent[way]) / requests:.1f} us of a processor per request   "
+              f"HAProxy needs {1e6 * (processor_time(way.node) - spent[way]) / requests:.1f} us "
+              "of a processor per request   "
               f"{sum(r['failures']['total'] for r in reports[way])} failed")
     ours, theirs = ([a["requests"]["per_second"] + b["requests"]["per_second"]
                      for a, b in zip(reports[way][::2], reports[way][1::2])] for way in ways)

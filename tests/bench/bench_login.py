@@ -2,14 +2,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """HAProxy's processor time for one GET at a site with `vipctl expose --login`, beside a site without it."""
 import base64
-import os
-import pathlib
 import re
 import statistics
 import sys
 
 import guest
 from bench_https import BACKEND, start_haproxy
+from bench_ingress import processor_time
 
 sys.path.insert(0, str(guest.REPO / "tests" / "lib"))
 ROUNDS = 3
@@ -20,21 +19,15 @@ CASES = {"no login": ("open", "", "2xx"), "the right password": ("closed", f"ann
          "a wrong password of 500 bytes": ("closed", "ann:" + "x" * 500, "4xx")}
 
 
-def seconds_of_haproxy(node):
-    from cluster import netns_pids
-    stats = [pathlib.Path(f"/proc/{pid}/stat").read_text().split() for pid in netns_pids(node.netns)]
-    return sum(int(s[13]) + int(s[14]) for s in stats if s[1] == "(haproxy)") / os.sysconf("SC_CLK_TCK")
-
-
 def measure(sites, name, login, status):
     """Returns the microseconds for each request."""
     header = ["-H", f"Authorization: Basic {base64.b64encode(login.encode()).decode()}"] * bool(login)
-    before = seconds_of_haproxy(sites.public)
+    before = processor_time(sites.public)
     said = sites.client.run(["h2load", "-D", "2", "-c", "2", f"--connect-to={sites.public.address}:443", *header,
                              f"https://{name}.example.com/"]).stdout
     answers = {kind: int(n) for n, kind in re.findall(r"(\d+) (\dxx)", said)}
     assert 0 < answers[status] == sum(answers.values()), said
-    return 1e6 * (seconds_of_haproxy(sites.public) - before) / answers[status]
+    return 1e6 * (processor_time(sites.public) - before) / answers[status]
 
 
 def main():

@@ -35,6 +35,11 @@ int ask_pools(const struct options *o, bool for_people, json_object **ret)
 	return status;
 }
 
+json_object *ask_pool_vip(const struct options *o, const char *vip)
+{
+	return client_get(o->socket, "/v1/pool/vip?q=", vip);
+}
+
 json_object *find_pool(json_object *pools, const char *name)
 {
 	FOR_ITEMS (pool, pools)

@@ -17,6 +17,9 @@ void prepare_pool(const struct options *o, json_object *pool);
 /* Asks vipd for all pools; with `for_people`, it calls prepare_pool() on each. Returns 0, or
  * prints the error and returns vipctl's exit status. */
 int ask_pools(const struct options *o, bool for_people, json_object **ret);
+/* Asks vipd what a pool means by a VIP such as "web:80". Returns NULL in silence if vipd does not answer. The caller
+ * releases the answer. */
+json_object *ask_pool_vip(const struct options *o, const char *vip);
 /* Returns the pool with this name, or NULL. */
 json_object *find_pool(json_object *pools, const char *name);
 bool does_run(json_object *instance);

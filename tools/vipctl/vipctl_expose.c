@@ -87,7 +87,7 @@ static bool is_overtaken(const struct change *c, const struct expose_plan *plan)
  */
 static char *ask_vip(const struct options *o, const char *vip, bool *ret_known)
 {
-	AUTO_JSON json_object *answer = client_get(o->socket, "/v1/pool/vip?q=", vip);
+	AUTO_JSON json_object *answer = ask_pool_vip(o, vip);
 
 	*ret_known = answer != NULL;
 	return get(answer, "vip") ? xstrdup(get_text(answer, "vip", "")) : NULL;

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "tools/vipctl/pool_state.h"
 
@@ -18,7 +19,8 @@
 #define ROUNDS 1000
 /* The time for a hash grows with the password's length. */
 #define PASSWORD_MAX 128
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+/* The line has room for a byte order mark, for one byte too many, and for its end. */
+#define LINE_SIZE (3 + PASSWORD_MAX + 2)
 
 #define refuse(...) (tell_lines(__VA_ARGS__), NULL)
 
@@ -28,15 +30,14 @@ static struct termios with_echo;
 /* Reads no further than the end of the line, because the rest of the input may be a script. */
 static const char *read_line(struct arena *arena)
 {
-	char line[sizeof(BYTE_ORDER_MARK) + PASSWORD_MAX + 1], c;
-	size_t n = 0, skipped = 0;
+	char line[LINE_SIZE], c;
+	size_t n = 0, skipped;
 
 	while (n < sizeof(line) - 1 && read(STDIN_FILENO, &c, 1) == 1 && c != '\n')
 		line[n++] = c;
 	n -= n > 0 && line[n - 1] == '\r';
 	line[n] = '\0';
-	if (n >= strlen(BYTE_ORDER_MARK) && str_starts_with(line, BYTE_ORDER_MARK))
-		skipped = strlen(BYTE_ORDER_MARK);
+	skipped = text_mark_length(line, n);
 	if (n == skipped)
 		return refuse("--login needs a password, from the terminal or as the first line of "
 			      "standard input");

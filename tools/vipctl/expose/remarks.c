@@ -9,14 +9,9 @@
 /* This release has added --login and --sticky. */
 #define FIRST_WITH_LOGIN "0.9.0"
 
-static json_object *ask_vip(const struct options *o, const char *vip)
-{
-	return client_get(o->socket, "/v1/pool/vip?q=", vip);
-}
-
 void remark_left_out(const struct options *o, const struct entrance *e)
 {
-	AUTO_JSON json_object *vip = e->vip ? ask_vip(o, e->vip) : NULL;
+	AUTO_JSON json_object *vip = e->vip ? ask_pool_vip(o, e->vip) : NULL;
 
 	if (get_bool(vip, "udp"))
 		tell_lines("warning: outside clients get only TCP, so the UDP of %s is not exposed",
@@ -29,7 +24,7 @@ void remark_left_out(const struct options *o, const struct entrance *e)
 
 bool remark_cause(const struct options *o, const char *vip)
 {
-	AUTO_JSON json_object *found = ask_vip(o, vip);
+	AUTO_JSON json_object *found = ask_pool_vip(o, vip);
 	const char *whole = get_text(found, "vip", NULL);
 	AUTO_JSON json_object *list = whole ? client_get(o->socket, "/v1/why?q=", whole) : NULL;
 
@@ -60,17 +55,18 @@ void remark_old_nodes(const struct options *o, const struct exposure *x)
 	const char *first = NULL;
 	size_t n = 0;
 
-	FOR_ITEMS (node, nodes)
-		if (!get_bool(node, "left") &&
-			strverscmp(get_text(node, "software", FIRST_WITH_LOGIN), FIRST_WITH_LOGIN) <
-				0 &&
-			n++ == 0)
-			first = get_text(node, "label", "?");
+	FOR_ITEMS (node, nodes) {
+		const char *version = get_text(node, "software", FIRST_WITH_LOGIN);
+
+		if (get_bool(node, "left") || strverscmp(version, FIRST_WITH_LOGIN) >= 0)
+			continue;
+		first = first ?: get_text(node, "label", "?");
+		n++;
+	}
 	if (n > 0)
 		tell_lines("warning: %s%s a vipd before " FIRST_WITH_LOGIN
 			   ", which serves --login and --sticky. But its vipctl takes pool %s for "
 			   "edited, and refuses to change any site. Change sites on an upgraded "
-			   "node, and "
-			   "do not delete the pool.",
+			   "node, and do not delete the pool.",
 			first, n > 1 ? " and other nodes have" : " has", x->name);
 }

@@ -402,7 +402,7 @@ bool expose_wait_certificate(const struct options *o, const char *name, const ch
 static enum trial_outcome ask_backends(
 	const struct options *o, const struct entrance *e, char **ret_text)
 {
-	AUTO_JSON json_object *vip = client_get(o->socket, "/v1/pool/vip?q=", e->vip);
+	AUTO_JSON json_object *vip = ask_pool_vip(o, e->vip);
 	AUTO_FREE char *url = xasprintf(
 		"http%s://%s%s", e->options.backend_tls ? "s" : "", e->host, str_or(e->path, "/"));
 	enum trial_outcome outcome = TRIAL_FAILED;

@@ -24,8 +24,7 @@ void why_try_request(const char *socket, json_object *o, struct findings *found)
 	else if (outcome == TRIAL_LOGIN)
 		findings_add(found, SEVERITY_NOTE, NULL, NULL,
 			"the site asks for a password, so vipctl has not seen the backend's "
-			"answer; "
-			"curl -u USER shows it");
+			"answer; curl -u USER shows it");
 	else if (outcome == TRIAL_REFUSED)
 		findings_add(found, SEVERITY_WARNING, NULL, "try it from a client that may use it",
 			"it is not known whether the backend answers (%s)", text);
