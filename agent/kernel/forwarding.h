@@ -72,7 +72,8 @@ struct forwarding {
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
 	bool paused;                   /* by a flush: nothing is programmed */
 	bool stopping;                 /* the last audits end while the rest is freed */
-	sd_event_source *drain_tick, *ramp_tick, *linger_tick;
+	sd_event_source *drain_tick, *ramp_tick, *glance_tick, *linger_tick;
+	nsec_t last_glance_cost;
 	sd_event_source *netconf; /* hears when IP forwarding is switched; NULL: of no interest */
 };
 

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Equal backends get equal shares of new connections, although one of them was there first.
 A slow backend gets no queue."""
+import contextlib
+import socket
 import time
 
 import pytest
 from cluster import BUILD, wait_until
+from namespace import inside
 from releases import LAST_VIPD
 from timing import unless_stalled
 
@@ -101,3 +104,21 @@ def test_a_slow_backend_gets_no_queue(own_cluster):
     wait_called_slow(node)
     with unless_stalled(since):
         assert surplus < 1.5
+
+
+@pytest.mark.long
+def test_a_pool_of_connections_spreads_evenly_beside_a_lowered_weight(own_cluster):
+    """The last backend is far. By its weight alone, it would get about 4 of the 60."""
+    node = own_cluster.master
+    node.start_vipd(**start_backends(node, (5, 5, 200), 100))
+    start_load(node, 35)
+    wait_until(lambda: 5 * weights(node)[2] < weights(node)[0], "the far backend has a low weight", 180, 0.5)
+    since = time.monotonic()
+    with contextlib.ExitStack() as stack, inside(node.netns):
+        for _ in range(60):
+            stack.enter_context(socket.create_connection(("1.2.3.4", 80), 5))
+            time.sleep(0.015)
+        time.sleep(2)
+        n_open = [counts[1] for _, counts in sorted(node.destinations()["tcp 1.2.3.4:80"].items())]
+    with unless_stalled(since):
+        assert min(n_open) >= 13, n_open

@@ -14,6 +14,7 @@ enum promise {
 	PROMISE_AS_CENTRAL, /* p99 is at most one and a half times that of the central balancer. */
 	PROMISE_NO_FLOOD, /* The last backend never gets twice its share, and the weights end plain. */
 	PROMISE_NO_SURPLUS, /* The last backend never gets more than its share in a window. */
+	PROMISE_EVEN_POOL,  /* The last backend gets two thirds of its share of the pool. */
 	PROMISE_ROLLBACK,   /* The last backend's share grows by one percentage point at most. */
 	PROMISE_NONE,
 };
