@@ -54,6 +54,9 @@
 /* Between two tries for the addresses that are set aside; doubles each time. Each try reads the kernel. */
 #define RETRY_MIN (500 * NSEC_PER_MSEC)
 #define RETRY_MAX (30 * NSEC_PER_SEC)
+/* After a repair, lost services begin no audit for this many times its duration. So if a program keeps deleting
+ * them, the additional repairs take at most a tenth of the time. */
+#define REPAIR_REST 9
 
 /* An audit or a reading that is under way. */
 struct audit_job {
@@ -104,6 +107,8 @@ struct reconcile {
 	nsec_t last_read;   /* when `have` was last read as a whole */
 	nsec_t since;       /* when vipd learned the cause of the wanted state */
 	nsec_t retry_delay; /* of the next retry */
+	nsec_t lost_at;     /* When the reading that led to `lost` was begun. */
+	nsec_t rests_until; /* Before this time, reconcile_check_services() does nothing. */
 	sd_event_source *portions, *retry;
 };
 
@@ -345,6 +350,8 @@ static void arm_retry(struct reconcile *r)
 
 static void settle(struct reconcile *r)
 {
+	if (r->lost)
+		r->rests_until = now_ns() + REPAIR_REST * (now_ns() - r->lost_at);
 	drop_steps(&r->plan);
 	r->lost = kernel_state_free(r->lost);
 	r->cursor = 0;
@@ -386,8 +393,10 @@ static void on_read(struct audit *a)
 			r->n_errors++;
 			settle(r);
 		} else {
-			if (!r->lost)
+			if (!r->lost) {
 				r->lost = STEAL(r->have);
+				r->lost_at = now_ns() - a->duration;
+			}
 			take_reading(r, STEAL(a->have));
 			replan(r, NULL);
 		}
@@ -670,6 +679,7 @@ static void repair(struct reconcile *r, struct audit *a)
 
 	kernel_state_free(r->lost);
 	r->lost = r->have;
+	r->lost_at = now_ns() - a->duration;
 	r->have = STEAL(a->have);
 	r->routes_version++;
 	if (a->plan.n_steps + r->unordered.n == 0) {
@@ -787,6 +797,33 @@ void reconcile_audit(struct reconcile *r)
 	};
 	r->job = job;
 	auditor_submit(r->auditor, &job->audit);
+}
+
+/* Returns whether `counted` lacks one of vipd's own services in `have`. Both are sorted. */
+static bool lacks_own_service(const struct traffic_table *counted, const struct kernel_state *have)
+{
+	size_t at = 0;
+
+	for (size_t i = 0; i < have->n_services; i++) {
+		const struct service *svc = have->services[i];
+		int c = 1;
+
+		while (at < counted->n_services &&
+			(c = service_key_cmp(&counted->services[at].key, &svc->key)) < 0)
+			at++;
+		if (c == 0)
+			at++;
+		else if (kernel_state_owns(have, svc))
+			return true;
+	}
+	return false;
+}
+
+void reconcile_check_services(struct reconcile *r, const struct traffic_table *counted)
+{
+	/* A plan may have added services since they were counted. */
+	if (!r->stats.busy && now_ns() >= r->rests_until && lacks_own_service(counted, r->have))
+		reconcile_audit(r);
 }
 
 int reconcile_observe(struct reconcile *r, const struct service_key *keys, size_t n_keys)

@@ -70,6 +70,9 @@ void reconcile_forget_failures(struct reconcile *r);
 /* Has the auditor compare the kernel with what is wanted, and repairs what others changed. Does
  * nothing while one is under way, or nothing is wanted. During a plan, it begins when the plan has ended. */
 void reconcile_audit(struct reconcile *r);
+/* Begins an audit if a fresh reading of the counters lacks one of vipd's services, as after `ipvsadm -C`; IPVS
+ * announces no such change. Does nothing during a plan, or soon after a repair. */
+void reconcile_check_services(struct reconcile *r, const struct traffic_table *counted);
 /* Reads the connection counts of these services into reconcile_have(). 0 or negative errno. */
 int reconcile_observe(struct reconcile *r, const struct service_key *keys, size_t n_keys);
 /* Plans from what was read of the kernel, without applying. 0 or a negative errno; -EAGAIN: nothing is

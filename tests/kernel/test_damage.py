@@ -100,6 +100,31 @@ def test_a_repair_during_another_change_is_counted(cluster):
     assert node.status()["kernel"]["repairs"] == 2, "the service and its old backend, not the new one"
 
 
+def test_deleted_services_return_without_waiting_for_an_audit(cluster):
+    """Also beside a conflict, and if another program's services hide the loss from a count."""
+    node, paper = start(cluster, audit_interval="1h")
+    node.run("ipvsadm -C")
+    assert_mended(paper, node)
+    node.run("ipvsadm -A -t 1.2.3.9:99 -s rr")
+    paper.set_app("/late", {"VIP_0": "1.2.3.9:99"}, [Backend("10.0.0.12", 31009)])
+    paper.write()
+    wait_until(lambda: node.status()["kernel"]["conflicts"] == 1, "there is a conflict")
+    node.run("ipvsadm -A -t 1.2.3.8:99 -s rr; ipvsadm -D -t 1.2.3.4:81")
+    wait_until(lambda: "tcp 1.2.3.4:81" in node.services(), "the service is back")
+
+
+def test_another_programs_services_go_without_an_audit(cluster):
+    node = cluster.nodes[0]
+    node.run("ipvsadm -A -t 1.2.3.1:99 -s rr; ipvsadm -A -t 1.2.3.9:99 -s rr")
+    paper = paper_of_every_kind(cluster.dir / "tasks.json", node)
+    node.start_vipd(**paper.options, audit_interval="1h")
+    wait_until(lambda: not paper.differs(node, foreign=":99 "), "the VIPs are there")
+    audits = node.status()["kernel"]["audits"]
+    node.run("ipvsadm -D -t 1.2.3.1:99; ipvsadm -D -t 1.2.3.9:99")
+    time.sleep(2.5)  # vipd reads the counters each second
+    assert node.status()["kernel"]["audits"] == audits
+
+
 @pytest.mark.long
 def test_with_the_default_interval_within_30_seconds(cluster):
     node, paper = start(cluster, audit_interval=None)

@@ -12,6 +12,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -43,6 +44,7 @@ struct world {
 	pthread_t loop_thread;
 	size_t n_reads_in_loop; /* of the whole kernel */
 	size_t n_settled;
+	useconds_t read_takes_us;
 };
 
 static const struct model_kernel_options faultless = {.fail_one_in = UINT_MAX};
@@ -60,6 +62,8 @@ static int handle_read(struct kernel *k, unsigned int parts, const struct servic
 
 	if (!keys && pthread_equal(pthread_self(), w->loop_thread))
 		w->n_reads_in_loop++;
+	if (w->read_takes_us)
+		usleep(w->read_takes_us);
 	pthread_mutex_lock(&w->lock);
 	r = w->model->ops->read(w->model, parts, keys, n_keys, s);
 	pthread_mutex_unlock(&w->lock);
@@ -412,6 +416,70 @@ static void test_all_deleted_by_hand(void **state)
 	world_done(&w);
 }
 
+static void delete_first_service(struct world *w)
+{
+	struct step step = {STEP_SERVICE_DEL, .key = model_kernel_state(w->model)->services[0]->key};
+	struct step_error error;
+	size_t n;
+
+	assert_int_equal(kernel_apply(w->model, &step, 1, &error, 1, &n), 0);
+}
+
+static int look_at_nothing(struct audit *a, struct kernel *kernel)
+{
+	return 0;
+}
+
+static void note_done(struct audit *a)
+{
+	*(bool *)a->userdata = true;
+}
+
+/* Hands the model's services over as a reading of the counters, and waits for what follows. Returns whether that
+ * included an audit. */
+static bool count_services(struct world *w)
+{
+	const struct reconcile_stats *stats = reconcile_stats(w->reconcile);
+	const struct kernel_state *there = model_kernel_state(w->model);
+	struct traffic_table *counted = traffic_table_new();
+	uint64_t n_audits = stats->n_audits;
+	bool done = false;
+	struct audit last = {.open = {.open = open_handle, .userdata = w},
+		.look = look_at_nothing,
+		.done = note_done,
+		.userdata = &done};
+
+	for (size_t i = 0; i < there->n_services; i++)
+		assert_non_null(traffic_table_append(
+			counted, &(struct service_traffic){.key = there->services[i]->key}));
+	reconcile_check_services(w->reconcile, counted);
+	traffic_table_free(counted);
+	auditor_submit(w->auditor, &last); /* The auditor works in order. */
+	while (!done || stats->busy)
+		assert_true(sd_event_run(w->loop, 10000000) > 0);
+	return stats->n_audits > n_audits;
+}
+
+static void test_a_lost_service_is_repaired_at_once_but_not_all_the_time(void **state)
+{
+	struct world w;
+
+	world_init(&w, &faultless);
+	reconcile_want(w.reconcile, services(0, 10), 0);
+	run_until_settled(&w);
+	assert_false(count_services(&w));
+	w.read_takes_us = 400000; /* So the rest after the repair takes some seconds. */
+	delete_first_service(&w);
+	assert_true(count_services(&w));
+	assert_int_equal(model_kernel_state(w.model)->n_services, 10);
+	w.read_takes_us = 0;
+	delete_first_service(&w);
+	assert_false(count_services(&w));
+	audit(&w);
+	assert_in_step(&w, services(0, 10));
+	world_done(&w);
+}
+
 /* A failure is looked into beside the loop, and what is wanted meanwhile comes of it. */
 static void test_a_failure_does_not_hold_the_loop(void **state)
 {
@@ -609,6 +677,7 @@ int main(void)
 		cmocka_unit_test(test_one_address_is_evicted),
 		cmocka_unit_test(test_failures_are_explained),
 		cmocka_unit_test(test_all_deleted_by_hand),
+		cmocka_unit_test(test_a_lost_service_is_repaired_at_once_but_not_all_the_time),
 		cmocka_unit_test(test_a_failure_does_not_hold_the_loop),
 		cmocka_unit_test(test_one_change),
 		cmocka_unit_test(test_foreign),
