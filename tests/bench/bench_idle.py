@@ -279,14 +279,14 @@ def containers(n, hosts):
     podman = hosts.programs.enter_context(LoggingPodman(node))
     for i in range(n):
         podman.serve(f"web{i}", "-p", f"{node.address}::80", "-l", f"vipd.vip=web{i}:80")
-    process = hosts.start(node, **podman.options())
+    process = hosts.start(node, under=podman.beside(), **podman.options())
     hosts.wait_working(node, n)
     return {f"{n} containers": Subject(process, [podman.process], lines_of(podman.process))}
 
 
 def judge_podman(figures):
-    [ours], [last] = figures[THIS].values(), figures[LAST].values()
-    at_most("requests", ours.per_day / last.per_day, 0.5, " times the last release's")
+    [ours] = figures[THIS].values()
+    at_most("requests a day", ours.per_day / 1000, 30, " thousand")
 
 
 def consul_source(hosts):
@@ -334,8 +334,8 @@ ROWS = {
     "patroni": Row(patroni, 4, judge_database, "connections"),
     "galera": Row(galera, 3, judge_database, "logins"),
     # A Podman that nobody asks does nothing.
-    "podman": Row(functools.partial(containers, 5), 1, judge_podman, "log lines", 10, [(THIS, LAST)]),
-    "podman-20": Row(functools.partial(containers, 20), 1, judge_podman, "log lines", 10, [(THIS, LAST)]),
+    "podman": Row(functools.partial(containers, 5), 1, judge_podman, "log lines", 30, [(THIS, LAST)]),
+    "podman-20": Row(functools.partial(containers, 20), 1, judge_podman, "log lines", 30, [(THIS, LAST)]),
     "consul": Row(consul_source, 2, judge_consul, seconds=20),
     "knocks": Row(knocks, 1, judge_knocks, "refused connections", 10, [(THIS, LAST)]),
     "http": Row(functools.partial(http_checks, 200), 2, judge_http, "requests", 15, WITH_PEERS),

@@ -372,6 +372,11 @@ class Podman(Docker):
     def docker(self, *words):
         return self.run(self.podman / "usr" / "bin" / "podman", *words).strip()
 
+    def beside(self):
+        """What to put before vipd's command, so that it sees Podman's database as on a real host."""
+        script = 'mount -t tmpfs none /var/lib; ln -s "/proc/$0/root/var/lib/containers" /var/lib; exec "$@"'
+        return ["unshare", "--mount", "sh", "-ec", script, str(self.holder.pid)]
+
     def import_image(self):
         (self.dir / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
         self.docker("import", "--signature-policy", self.dir / "policy.json", "--change", "ENV PATH=/bin",

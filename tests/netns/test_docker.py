@@ -16,6 +16,8 @@ WEB = ["-l", "vipd.vip=web:80"]
 
 def start(overlay, docker, **more):
     services = Services(overlay)
+    if isinstance(docker, Podman):
+        more["before"] = docker.beside()
     services.start(docker.node, **docker.options(), **more)
     services.start(*overlay.others(docker.node))
     return services

@@ -1,11 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What vipd says when it cannot ask Docker or Podman at their socket. No real one is needed for that."""
+"""What vipd says when it cannot ask Docker or Podman at their socket, and how often it asks Podman. No real one is
+needed for that."""
 import contextlib
+import http.server
+import json
+import os
 import socket
+import socketserver
+import threading
+import time
 
 import pytest
 from cluster import wait_until
 from services import Services
+from tagged import backends, wait_state
+from timing import unless_stalled
 from vipctl import text_on
 
 # As in vipd.service, root has no special rights to files.
@@ -51,3 +60,87 @@ def test_each_cause_has_its_words_and_its_fix(overlay):
     node.stop()
     services.start(docker=node.dir / ("x" * 110))
     wait_told(node, "not the path of a socket (it is too long)", "correct the path")
+
+
+class FakePodman(socketserver.ThreadingUnixStreamServer):
+    """It has one container, which was started an hour ago, and sends no events."""
+    daemon_threads = True
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            path = self.path.removeprefix("/v1.41").partition("?")[0]
+            self.server.asked.append(path)
+            answer = self.server.answers.get(path)
+            self.wfile.write(b"HTTP/1.0 403 Forbidden\r\n\r\n" if answer is None else b"HTTP/1.0 200 OK\r\n\r\n")
+            self.wfile.write(self.rfile.read() if path == "/events" else json.dumps(answer).encode())
+
+    def __init__(self, node):
+        super().__init__(str(node.dir / "podman.sock"), self.Handler)
+        self.asked, self.started = [], time.time() - 3600
+        self.database = node.dir / "db.sql"
+        self.database.touch()
+        started_at = time.strftime("%FT%T.123456789-05:00", time.gmtime(self.started - 5 * 3600))
+        self.answers = {
+            "/version": {"ApiVersion": "1.41", "Components": [{"Name": "Podman Engine"}]},
+            "/events": "",
+            "/info": {"DockerRootDir": str(node.dir)},
+            "/containers/json": [{"Id": "c1", "Created": 1, "Labels": {"vipd.vip": "web:80"},
+                                  "Ports": [{"PrivatePort": 80, "PublicPort": 8000, "Type": "tcp"}]}],
+            "/containers/c1/json": {"Id": "c1", "Name": "one", "State": {"Status": "running", "StartedAt": started_at}}}
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def count_lists(self, seconds):
+        self.asked.clear()
+        time.sleep(seconds)
+        return self.asked.count("/containers/json")
+
+    def wait_rest(self):
+        """Until vipd has just asked for the list after a long pause. Its next regular request is then 5 s away."""
+        wait_until(lambda: self.count_lists(1.5) == 0, "vipd leaves Podman alone", 20)
+        wait_until(lambda: "/containers/json" in self.asked, "vipd still asks now and then", 20)
+
+    def expect_polling(self):
+        since = time.monotonic()
+        time.sleep(2)  # a rest would begin by now
+        n_lists = self.count_lists(2)
+        with unless_stalled(since):
+            assert n_lists >= 3
+
+
+@pytest.mark.overlay(nodes=1)
+def test_podman_is_left_alone_until_its_database_changes(overlay):
+    [node] = overlay.nodes
+    with FakePodman(node) as podman:
+        Services(overlay).start(docker=podman.server_address, before=AS_IN_THE_UNIT)
+        wait_until(lambda: backends(node, "web:80"), "the container is offered")
+        podman.wait_rest()
+        since = time.monotonic()
+        podman.database.touch()
+        # The answer changes a little later than the file.
+        wait_until(lambda: podman.asked.count("/containers/json") > 1, "vipd asks again")
+        podman.answers["/containers/json"] = []
+        wait_until(lambda: not backends(node, "web:80"), "the stop is noticed")
+        with unless_stalled(since):
+            assert time.monotonic() - since < 4, "only the regular request has noticed it"
+
+
+@pytest.mark.overlay(nodes=1)
+@pytest.mark.parametrize("doubt", ["old file", "no file", "a proxy refuses /info"])
+def test_podman_is_polled_if_its_database_is_not_known(overlay, doubt):
+    [node] = overlay.nodes
+    with FakePodman(node) as podman:
+        if doubt == "old file":
+            os.utime(podman.database, (podman.started - 60,) * 2)
+        elif doubt == "no file":
+            podman.database.unlink()
+        else:
+            del podman.answers["/info"]
+        Services(overlay).start(docker=podman.server_address, before=AS_IN_THE_UNIT)
+        wait_until(lambda: backends(node, "web:80"), "the container is offered")
+        podman.expect_polling()
+        assert "/info" not in podman.asked
+        wait_state(node, "ok")

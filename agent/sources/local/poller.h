@@ -19,7 +19,7 @@ struct poller *poller_free(struct poller *p); /* takes NULL; returns NULL */
 
 /* Sets r->ask, runs the driver's read(), and returns its result. */
 bool poller_read(struct poller *p, struct reading *r);
-/* Returns whether a question has had neither an answer nor a failure. Streams do not count. */
+/* Returns whether a question has had neither an answer nor a failure. Streams and optional ones do not count. */
 bool poller_is_waiting(const struct poller *p);
 /* Returns what is wrong with the first question that fails, or TROUBLE_NONE. *ret_detail is valid until the caller
  * returns to the event loop. */
