@@ -22,7 +22,9 @@ struct backend_readiness {
 	uint8_t agent;    /* as in struct evidence */
 	uint8_t record;   /* enum backend_state */
 	nsec_t changed;   /* when this vipd has seen its findings or its drain change; 0: not since its start */
-	nsec_t usable_since; /* when this vipd last saw the backend become usable; 0: not since its start */
+	/* When this vipd last saw the backend become usable; 0: not since its start. If the kernel had no VIP at the start,
+	 * a backend also becomes usable when vipd first learns of it. */
+	nsec_t usable_since;
 };
 
 /* Both must outlive it. */

@@ -54,6 +54,16 @@ def test_a_long_list_of_members_is_whole(tmp_path):
             assert [n["host"] for n in ask(v, f"/v1/nodes?limit={limit}")] == expected[:limit]
 
 
+def test_a_host_that_joins_starts_no_old_backend_slowly(tmp_path):
+    with among(HOSTS, tmp_path) as v:
+        # Beside its backends, a VIP has a service, a route, and two entries in sets.
+        needed = v.metric("vipd_table_backends") + 4 * v.metric("vipd_table_vips")
+        filled = v.metric("vipd_kernel_steps_total")
+        assert filled <= 1.5 * needed
+        v.play([(0, f"set 33 {crowd.NARROW} 1 0 1 p"), (5, f"set 33 {crowd.NARROW} 1 1 1 p")], 30)
+        assert v.metric("vipd_kernel_steps_total") > filled + 10, "a backend that returns later gets rising weights"
+
+
 def test_any_host_is_missed_after_a_power_cut(tmp_path):
     with among(HOSTS, tmp_path):
         pass

@@ -645,6 +645,28 @@ static void test_restart_here(void **state)
 	kernel_state_free(have);
 }
 
+/* Returns since when "b" counts as usable if it is in the first table, and the kernel has this. */
+static nsec_t start_with(struct fixture *f, const struct kernel_state *have)
+{
+	set_status(f, 2, GOSSIP_STATUS_UP, 20, S);
+	say(f, 2, 20, "b", PORT_LISTENING, S);
+	set_table_with(f, NULL, "b", NULL, &(struct readiness_table){.have = have}, 2 * S);
+	return readiness_get(f->r, &f->vips[0], &f->backends[0][0]).usable_since;
+}
+
+static void test_with_an_empty_kernel_backends_have_just_become_usable(void **state)
+{
+	assert_int_equal(start_with(*state, &(struct kernel_state){0}), 2 * S);
+}
+
+/* IPVS still counts their connections, so a backend that has come meanwhile must start slowly beside them. */
+static void test_after_a_restart_backends_have_long_been_usable(void **state)
+{
+	struct vip_route route = {.address = address_of(99)};
+
+	assert_int_equal(start_with(*state, &(struct kernel_state){.n_routes = 1, .routes = &route}), 0);
+}
+
 /* "b" and its backup "c". */
 static void settle_with_backup(struct fixture *f)
 {
@@ -922,6 +944,8 @@ int main(void)
 		TEST(test_probed_while_awaited),
 		TEST(test_who_is_to_be_probed),
 		TEST(test_restart_here),
+		TEST(test_with_an_empty_kernel_backends_have_just_become_usable),
+		TEST(test_after_a_restart_backends_have_long_been_usable),
 		TEST(test_after_a_boot_a_backup_waits_for_a_host_that_the_overlay_knows),
 		TEST(test_after_a_boot_a_backup_waits_for_no_other_host),
 		TEST(test_a_backup_stays_until_a_new_backend_is_reported),
