@@ -16,6 +16,6 @@ struct twins_count {
 };
 
 /* Counts the VIP `first` and its IPv6 twin `six`, which may be NULL. A backend of both counts
- * once. If `r` is NULL, all backends count as listening. */
+ * once. The VIPs must be of the table of `r`. If `r` is NULL, all backends count as listening. */
 void twins_add(struct twins_count *count, const struct readiness *r, const struct vip *first,
 	const struct vip *six);

@@ -287,6 +287,26 @@ static void test_the_wait_for_the_network_ends(void **state)
 	assert_false(node_awaits_network(&(struct node){.lost_at = lost}, S, 2 * lost));
 }
 
+static void test_a_clock_counts_as_off_until_it_is_set_or_forgotten(void **state)
+{
+	struct liveness *l = liveness_new(&options);
+
+	report(l, 1, GOSSIP_STATUS_UP, &a, S);
+	report(l, 2, GOSSIP_STATUS_UP, &b, S);
+	liveness_take_clock(l, 1, 600);
+	assert_false(liveness_has_clock_off(l));
+	for (int i = 0; i < 3; i++) {
+		liveness_take_clock(l, 1, 600);
+		liveness_take_clock(l, 2, -60);
+		assert_true(liveness_has_clock_off(l));
+	}
+	liveness_take_clock(l, 1, 0);
+	assert_true(liveness_has_clock_off(l));
+	liveness_forgotten(l, 2, 2 * S);
+	assert_false(liveness_has_clock_off(l));
+	liveness_free(l);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -302,6 +322,7 @@ int main(void)
 		cmocka_unit_test(test_after_a_start_a_pause_counts_from_its_beginning),
 		cmocka_unit_test(test_a_former_self_does_not_end_a_pause_that_has_no_verdict_yet),
 		cmocka_unit_test(test_self_doubt),
+		cmocka_unit_test(test_a_clock_counts_as_off_until_it_is_set_or_forgotten),
 		cmocka_unit_test(test_the_wait_for_the_network_ends),
 	};
 

@@ -187,12 +187,36 @@ static void learn(struct world *w)
 	readiness_set_probed(w->skipping.readiness, &word, 1, w->now);
 }
 
+/* Reads the stamps of the side's VIPs, by the last byte of their addresses. An absent VIP has 0. */
+static void read_stamps(const struct side *s, uint64_t ret[static VIPS])
+{
+	memset(ret, 0, VIPS * sizeof(*ret));
+	for (const struct vip *vip = s->table->vips; vip < s->table->vips + s->table->n_vips; vip++)
+		ret[vip->key.address.bytes[3]] = readiness_stamp(s->readiness, vip);
+}
+
+/* A VIP keeps its stamp while others come and go before it, and gets a new one if it changes. */
+static void check_stamps(const struct side *s, const uint64_t before[static VIPS], uint64_t last)
+{
+	uint64_t after[VIPS];
+
+	read_stamps(s, after);
+	for (size_t v = 0; v < VIPS; v++)
+		assert_true(after[v] == before[v] || after[v] > last ||
+			    !vip_table_find(s->table,
+				    &(struct service_key){address_of(9, v), 80, IPPROTO_TCP}));
+	for (size_t i = 0; i < s->diff.n_added + s->diff.n_changed; i++)
+		assert_true(after[s->diff.keys[i].address.bytes[3]] > last);
+}
+
 static void step(struct world *w)
 {
 	unsigned int v = below(w, VIPS);
 	struct service_key touched = {address_of(9, v), 80, IPPROTO_TCP};
+	uint64_t stamps[VIPS], last_stamp = readiness_stamp(w->skipping.readiness, NULL);
 	struct vip_table *fresh, *before;
 
+	read_stamps(&w->skipping, stamps);
 	w->traits[v][below(w, BACKENDS)][below(w, TRAITS)] = (uint8_t)below(w, 3);
 	vip_table_free(take(&w->whole, make_table(w), w->now));
 	fresh = make_table(w);
@@ -206,6 +230,7 @@ static void step(struct world *w)
 	}
 	check_diffs(&w->whole.diff, &w->skipping.diff);
 	check_records(w, before);
+	check_stamps(&w->skipping, stamps, last_stamp);
 	check_readiness(&w->whole, &w->skipping);
 	vip_table_free(before);
 	learn(w);
