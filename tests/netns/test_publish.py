@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The table comes by the overlay: masters publish, agents follow, and poll only when nobody publishes."""
 import contextlib
+import pathlib
 import re
 import signal
 import time
 
 import pytest
+import sanitizers
 from cluster import VIPCTL, call
 from masters import PORT, Masters
 from overlay import wait_until
@@ -95,6 +97,32 @@ def test_changes_soon_after_a_start_are_fast(overlay):
         # The publisher asked its own master at once, instead of waiting until it may ask any.
         log = overlay.nodes[0].log.read_text()
         assert "this node's master leads: publishing, term 1" in log and "polling the masters" not in log, log
+
+
+def own_memory(node):
+    """In bytes, without what comes from files."""
+    return 1024 * int(re.search(r"RssAnon:\s*(\d+)", pathlib.Path(f"/proc/{node.process.pid}/status").read_text())[1])
+
+
+@pytest.mark.skipif(sanitizers.ACTIVE, reason="a sanitizer keeps freed memory")
+@pytest.mark.overlay(nodes=2)
+def test_a_follower_frees_the_tasks_that_it_has_polled(overlay):
+    """All tasks of the load offer the same backend. So they fill the reader, and not the table."""
+    publisher, follower = overlay.nodes
+    with Masters(overlay, 1) as m:
+        m.set_truth(1)
+        m.document["frameworks"][0]["tasks"] += [m.task(f"load{i:0200}", 0, "1.2.3.6:80") for i in range(10000)]
+        m.lead(publisher)
+        follower.start(**m.options, audit_interval="200ms")  # each audit gives free memory back
+        m.wait_all_hold(1, [follower])
+        time.sleep(1)
+        polling = own_memory(follower)
+        publisher.start(**m.options)
+        m.wait_modes(publisher)
+        wait_until(lambda: own_memory(follower) < polling - 3e6, "the follower needs less memory", 10)
+        publisher.stop()
+        m.set_truth(2)
+        m.wait_all_hold(2, [follower])
 
 
 @pytest.mark.overlay(nodes=6)
