@@ -142,13 +142,18 @@ static void check_diffs(const struct vip_table_diff *a, const struct vip_table_d
 
 static void check_records(struct world *w, const struct vip_table *before)
 {
-	size_t n, n_short;
+	size_t n, n_short, n_compared;
 	AUTO_FREE uint8_t *changes = store_diff(w->store, w->whole.table, &n);
 	AUTO_FREE uint8_t *short_way = store_diff_tables(before, w->skipping.table, &n_short);
+	/* Without revisions, as in a table from Mesos, unchanged VIPs are found by their fields. */
+	AUTO_FREE uint8_t *compared = store_diff_tables(before, w->whole.table, &n_compared);
 
 	assert_int_equal(n, n_short);
-	if (n > 0)
+	assert_int_equal(n, n_compared);
+	if (n > 0) {
 		assert_memory_equal(changes, short_way, n);
+		assert_memory_equal(changes, compared, n);
+	}
 	assert_int_equal(store_apply(w->store, changes, n), 0);
 }
 
