@@ -9,7 +9,7 @@ As root; the vipds have no kernel. The figures are processor time of the loop's 
 all changes of a kind, of the longest turn. --beside adds a follower of another build.
 
 Before that it prints the whole cost of a change: the processor time of all threads beyond that of an idle node, and
-the bytes that go to the disk."""
+the bytes that go to the disk. Then it prints each node's memory. The followers start first, so they have polled."""
 import argparse
 import pathlib
 import statistics
@@ -25,6 +25,7 @@ BACKENDS, AGENTS = 10, 1000  # of each VIP; beside the nodes of the overlay
 HELD_DOWN = 15  # seconds until a host that has come back is used again, at most
 SAMPLE, AROUND = 0.1, (10, 3)  # seconds; samples before and after a table that count: publisher, others
 DISK_PAUSE = 25  # seconds for which a file with the whole table is not written again
+AUDIT = 15  # seconds until vipd has given free memory back
 AFTERMATH = 3  # seconds after a change in which its turns come: the choice of backends to probe is the last
 
 
@@ -82,7 +83,7 @@ class Bench:
 
     def count_tables(self):
         """By the logs, because a question would hold the loop, too."""
-        return [n.log.read_bytes().count(b" VIPs added, ") for n in self.o.nodes]
+        return [n.log.read_bytes().count(b" VIPs added, ") if n.process else 0 for n in self.o.nodes]
 
     def lose_host(self) -> list[float]:
         """The last node dies, and comes back."""
@@ -136,6 +137,12 @@ class Bench:
             print(f"a task costs the {role} {1e3 * statistics.median(took):.1f} ms ({1e3 * min(took):.1f} to "
                   f"{1e3 * max(took):.1f}) and {(b[1] - a[1]) / times / 1e3:.0f} kB", flush=True)
 
+    def print_memory(self, roles: list[str]):
+        time.sleep(AUDIT)
+        for role, n in zip(roles, self.o.nodes):
+            resident = int(pathlib.Path(f"/proc/{n.process.pid}/status").read_text().split("VmRSS:")[1].split()[0])
+            print(f"the {role} takes {resident * 1024 / 1e6:.0f} MB", flush=True)
+
     def longest_turns(self, change):
         since = time.monotonic()
         change()
@@ -159,7 +166,9 @@ def main():
     with Overlay(len(roles) + 1, log_level="notice", dns_listen="127.0.0.61") as o, Masters(o, 1) as m:
         b = Bench(o, m, args.vips)
         m.lead(m.nodes[0])
-        for role, n in zip(roles + ["lost"], o.nodes):
+        for role, n in reversed(list(zip(roles + ["lost"], o.nodes))):
+            if role == "publisher":
+                wait_until(lambda: all(b.count_tables()[1:]), "the followers have polled", 120, 0.5)
             n.start(before=["env", f"LD_PRELOAD={args.shim}", f"HOLDSHIM_FILE={n.dir}/turns"],
                     **m.options, **({"program": args.beside} if role == "beside" else {}))
         m.wait_modes(o.nodes[0], timeout=120)
@@ -168,6 +177,7 @@ def main():
             wait_until(lambda n=n: n.get("/v1/status")["kernel"]["in_sync"], f"{n} is in step", 120, 0.5)
         b.longest_turns(b.fall_ill)
         b.print_costs(roles, args.times)
+        b.print_memory(roles)
         if args.only_cost:
             return
         print(f"{'longest turn in ms':26}" + "".join(f"{role:>11}" for role in roles), flush=True)

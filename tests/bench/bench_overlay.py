@@ -177,7 +177,7 @@ class Bench:
 
     def run(self):
         result = {"nodes": self.n, "load": os.getloadavg()[0]}
-        with Overlay(self.n) as self.o:
+        with Overlay(self.n, slow_start=None, ipv6=None) as self.o:
             began = time.monotonic()
             self.o.start()
             self.o.wait_all_up(timeout=60)

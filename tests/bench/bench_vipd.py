@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """vipd itself with 10,000 VIPs of 10 backends each, from a document in a file: its first start, a start that
 finds everything in place, a change of one backend, its memory, and what it takes to repair `ipvsadm -C`: the kernel then
-looks each destination up in its list of deleted ones, so this is the dearest change there is.
+looks each destination up in its list of deleted ones, so this is the dearest change there is. Last comes its memory
+with default settings, once it has settled.
 
 usage: bench_vipd.py VIPD"""
 import json
@@ -19,6 +20,9 @@ sys.path.insert(0, str(guest.REPO / "tests" / "standin"))
 from standin_control import UnixConnection  # noqa: E402
 
 VIPS, BACKENDS, CHANGES = int(os.environ.get("VIPD_BENCH_SERVICES") or 10000), 10, 5
+# With these, a change of one backend is one command, and the kernel needs no nftables.
+PLAIN = ["--rules=no", "--cni-dir=", "--slow-start=0s", "--check-listening=no"]
+SETTLED = 65  # seconds: four audits, each of which gives free memory back
 
 
 class Vipd:
@@ -26,12 +30,11 @@ class Vipd:
         self.socket = f"{directory}/vipd.sock"
         self.log = open(f"{directory}/log", "ab")
         self.command = [sys.argv[1], "--config=/dev/null", f"--source={source}", f"--socket={self.socket}",
-                        f"--state-dir={directory}/state", "--node-address=10.9.9.9", "--rules=no", "--cni-dir=", "--slow-start=0s",
-                        "--check-listening=no"]
+                        f"--state-dir={directory}/state", "--node-address=10.9.9.9"]
 
-    def start(self):
+    def start(self, options=PLAIN):
         self.began = time.monotonic()
-        self.process = subprocess.Popen(self.command, stdout=self.log, stderr=self.log)
+        self.process = subprocess.Popen(self.command + options, stdout=self.log, stderr=self.log)
 
     def status(self):
         connection = UnixConnection(self.socket, 60)
@@ -149,6 +152,13 @@ def main():
             time.sleep(1)
         guest.verdict("ipvsadm -C of it all is repaired after", time.monotonic() - began, 30, " s", at_least=False)
         print(f"longest hold of the loop: {vipd.status()['kernel']['longest_hold']} s")
+        vipd.kill()
+
+        vipd.start([])
+        vipd.wait(in_step)
+        time.sleep(SETTLED)
+        resident, peak = vipd.memory()
+        print(f"memory with default settings, settled: {resident / 1e6:.1f} MB resident, {peak / 1e6:.1f} MB at most")
         vipd.kill()
 
 
