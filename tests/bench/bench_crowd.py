@@ -34,15 +34,18 @@ ip addr add 10.0.0.1/24 dev eth0
 """
 SIX = "ip addr add fd01::1/64 dev eth0 nodad\n"
 
-# What is measured, its unit, and its target at 10,000 hosts.
+# What is measured, its unit, and its target at 10,000 hosts, if it has one.
 ROWS = {
     "change": ("a service starts or a check fails: processor time", "ms", 5),
     "port": ("a port closes", "ms", 2),
+    "wide port": ("the same, of a service on all hosts", "ms", None),
+    "delay": ("the same: the kernel has the change after", "ms", 5),
     "day": ("each instance restarts once a day: share of a core", "%", 2),
     "disk": ("the same: written to disk in a day", "GB", 0.5),
     "deploy": ("a service restarts on all hosts within ten minutes", "%", 15),
     "upgrade": ("all vipds restart within ten minutes", "%", 5),
-    "memory": ("memory", "MB", 150),
+    "memory": ("memory at rest", "MB", None),
+    "instance": ("the same, for each instance", "kB", 2),
     "wide": ("a backend of a service on all hosts returns: commands to the kernel", "", 100),
     "outage": ("a check fails on all hosts at once: known after", "s", 3),
     "views": ("`status`, `members`, `/metrics`: the main loop is held", "ms", 20),
@@ -187,7 +190,19 @@ def port(v):
     for slot, where in (NARROW, "three"), (WIDE, "all"):
         costs.append(single(v, f"a port closes, service on {where} hosts", f"set {{}} {slot} 1 0 1 p"))
         single(v, "and opens", f"set {{}} {slot} 1 1 1 p")
-    return {"port": max(costs)}
+    return dict(zip(("port", "wide port"), costs))
+
+
+def delay(v):
+    """From the report of a closed port, of a service on all hosts, to the kernel's answer."""
+    delays = []
+    for host in SAMPLE:
+        runs = v.metric("vipd_kernel_runs_total")
+        v.play([(0, f"set {host} {WIDE} 1 0 1 p")], 1)
+        assert v.metric("vipd_kernel_runs_total") == runs + 1, "something else has changed the kernel"
+        delays.append(v.metric("vipd_kernel_run_duration_seconds"))
+    v.play([(0, f"set {host} {WIDE} 1 1 1 p") for host in SAMPLE], 1)
+    return {"delay": statistics.median(delays) * 1e3}
 
 
 def wide(v):
@@ -251,7 +266,8 @@ def hosts(v):
     single(v, "a host joins", f"node {{}} {UP} 1", "set {} 0 1 1 1 sp", hosts=[v.n_hosts + i for i in SAMPLE])
 
 
-CASES = {f.__name__: f for f in (idle, views, change, port, wide, day, deploy, upgrade, outage, hosts, questions)}
+CASES = {f.__name__: f for f in (idle, views, change, port, delay, wide, day, deploy, upgrade, outage, hosts,
+                                 questions)}
 
 
 def measure(args, n_hosts):
@@ -259,14 +275,18 @@ def measure(args, n_hosts):
     with tempfile.TemporaryDirectory(dir="/run") as folder:
         v = Vipd(args, n_hosts, pathlib.Path(folder))
         for case in start, *(CASES[name] for name in args.cases):
-            if case != start:
-                v.play([], CALM)
             with v.profiled(case.__name__):
                 figures |= case(v) or {}
+            v.play([], CALM)
             figures["memory"] = max(figures["memory"], v.memory())
+        figures["instance"] = figures["memory"] * 1e3 / (n_hosts * SLOTS)
         print(f"{n_hosts:6} the peak of memory was {v.memory('VmHWM'):.0f} MB")
         v.close()
     return figures
+
+
+def format_cell(x, unit):
+    return "" if x is None else f"{x:{',.0f' if x >= 100 else '.2g' if x < 10 else '.0f'}} {unit}".strip()
 
 
 def print_table(results):
@@ -276,7 +296,10 @@ def print_table(results):
         values = [figures[key] for figures in results.values() if key in figures]
         if not values:
             continue
-        cells = [f"{x:{',.0f' if x >= 100 else '.2g' if x < 10 else '.0f'}} {unit}".strip() for x in (*values, target)]
+        cells = [format_cell(x, unit) for x in (*values, target)]
+        if target is None:
+            print(f"| {what} | {' | '.join(cells)} | |")
+            continue
         met = values[-1] <= target
         if key == "change":
             cells[-1] += f", and at most {GROWTH_MAX} times the first"

@@ -51,9 +51,9 @@ def compare(sites, nodes, what, options):
         for name in list(nodes)[::1 if i % 2 else -1]:
             rates[name].append(per_second(sites, nodes[name], options))
     print(f"{what}: " + ", ".join(f"{name} {statistics.median(r):.0f}/s" for name, r in rates.items()))
-    for other, target in ("Caddy", 1.5), ("HAProxy", 0.9 if "GET" in what else None):
+    for other, target in ("Caddy", 1.5), ("HAProxy", 0.9):
         ratio = statistics.median(a / b for a, b in zip(rates["vipd"], rates[other]))
-        if target:
+        if "GET" in what:
             guest.verdict(f"  against {other}", ratio, target)
         else:
             print(f"  against {other}: {ratio:.2f}")
