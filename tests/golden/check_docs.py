@@ -42,7 +42,7 @@ def anchors(text):
     former = set(re.findall(r'<a id="(.*?)">', text))
     return former | {re.sub(r"[^\w\- ]", "", h.lower()).replace(" ", "-") for h in headings}
 
-documents = sorted(root.glob("*.md")) + sorted((root / "docs").rglob("*.md"))
+documents = sorted(root.glob("*.md")) + [root / "tests" / "README.md"] + sorted((root / "docs").rglob("*.md"))
 figures = root / "docs" / "dev" / "benchmarks.md"
 installed = figures, figures.with_name("failure-cases.md")
 for doc in documents:
