@@ -25,6 +25,17 @@ is_result() { # DIR NAME
 	fi
 }
 
+# A line on which pytest prints one sign for each finished test.
+pytest_signs='^[.sxFE]+( +\[ *[0-9]+%\])?$'
+
+# count_finished DIR RING: how many tests of pytest and Meson have ended, by the logs of the ring and of its parts.
+count_finished() {
+	grep -ahs '' "$1/$2".log "$1/$2"-*.log | signs=$pytest_signs awk '
+		$0 ~ ENVIRON["signs"] { n += length($1) }
+		/^ *[0-9]+\/[0-9]+ .* (OK|SKIP|FAIL|ERROR|TIMEOUT) / { n++ }
+		END { print n + 0 }'
+}
+
 # clear_results DIR: removes the results of the last run. Fails, and removes nothing, if a file of the user has such a name.
 clear_results() {
 	local files name

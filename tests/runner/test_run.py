@@ -51,6 +51,15 @@ def test_a_users_file_with_the_name_of_a_result_stops_the_run(run, tmp_path, had
     assert (tmp_path / "build.log").read_text() == "mine"
 
 
+def test_finished_tests_are_counted_while_the_logs_grow(tmp_path):
+    logs = {"asan.log": "ninja: no work to do.\n  1/90 vipd:unit / log   OK    0.1s\n 2/90 vipd:unit / cut  FAIL  1s\n",
+            "asan-netns-1.log": "..s.F  [ 50%]\n..", "asan-netns-2.log": "...\nE   assert 0\n", "kernel.log": "...."}
+    for name, text in logs.items():
+        (tmp_path / name).write_text(text)
+    script = '. tests/lib/results.sh; for ring in asan kernel unit; do count_finished "$0" $ring; done'
+    assert subprocess.check_output(["bash", "-c", script, tmp_path], cwd=REPO, text=True).split() == ["12", "4", "0"]
+
+
 def test_a_ring_that_cannot_run_is_named_before_the_build(run, tmp_path):
     said = run("--results", tmp_path)
     assert said.index("Skipping netns: be root\n") < said.index("Building")
