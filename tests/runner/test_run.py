@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What tests/run does before it builds. Its machine has no namespaces here, and Meson always fails."""
+import os
 import pathlib
+import re
 import shutil
 import subprocess
+import sys
 
 import pytest
 
@@ -58,6 +61,24 @@ def test_finished_tests_are_counted_while_the_logs_grow(tmp_path):
         (tmp_path / name).write_text(text)
     script = '. tests/lib/results.sh; for ring in asan kernel unit; do count_finished "$0" $ring; done'
     assert subprocess.check_output(["bash", "-c", script, tmp_path], cwd=REPO, text=True).split() == ["12", "4", "0"]
+
+
+def test_a_shuffled_run_prints_its_seed(run):
+    assert re.search(r"random order, with VIPD_ORDER=\d+\n", run("--shuffle"))
+    assert "VIPD_ORDER=7\n" in run("--shuffle", VIPD_ORDER="7") and "VIPD_ORDER" not in run()
+
+
+def test_a_seed_decides_the_order_and_the_parts_still_have_each_scenario_once():
+    def order(seed, part="1/1"):
+        said = subprocess.check_output(
+            [sys.executable, "-m", "pytest", "--collect-only", "--assert=plain", "-q", "-p", "no:cacheprovider",
+             "tests/kernel/test_vips.py", "tests/kernel/test_names.py"],
+            cwd=REPO, env={**os.environ, "VIPD_ORDER": seed, "VIPD_PART": part}, text=True)
+        assert (f"VIPD_ORDER={seed}\n" in said) == bool(seed)
+        return [line for line in said.splitlines() if "::" in line]
+    usual, shuffled = order(""), order("1")
+    assert shuffled != usual and sorted(shuffled) == sorted(usual)
+    assert order("1", "2/2") == shuffled[1::2] and order("2") != shuffled
 
 
 def test_a_ring_that_cannot_run_is_named_before_the_build(run, tmp_path):
