@@ -6,7 +6,7 @@ import socket
 import time
 
 import pytest
-from cluster import wait_until
+from cluster import LARGE_PATIENCE, wait_until
 from direct_paths import FAR, NEAR, SIX, offer
 from namespace import inside
 from paper import Backend, Paper
@@ -224,7 +224,7 @@ def test_the_clients_of_a_dead_host(cluster, sockets, n):
     paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(far.address, 7000), *unused])
     paper.write()
     node.start_vipd(**paper.options, drain_timeout="0s")
-    wait_programmed(paper, node)
+    wait_programmed(paper, node, LARGE_PATIENCE)
     assert len(node.services()[f"tcp {FAR}:80"]) > 2000
     listener = sockets.listen(far, 7000)
     cut = [sockets.connect(node, FAR, 80, listener) for _ in range(n)]
@@ -232,7 +232,7 @@ def test_the_clients_of_a_dead_host(cluster, sockets, n):
     paper.set_app("/far", {"VIP_0": f"{FAR}:80"}, [Backend(node.address, 7000), *unused])
     paper.write()
     print(f"{n} clients were reset within {wait_reset(cut, ['client']):.2f} s")
-    wait_programmed(paper, node)
+    wait_programmed(paper, node, LARGE_PATIENCE)
     assert node.status()["kernel"]["cut_connections"] == n
 
 

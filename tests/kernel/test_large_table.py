@@ -7,7 +7,7 @@ import time
 from statistics import median
 
 import pytest
-from cluster import REPO, wait_until
+from cluster import LARGE_PATIENCE, REPO, wait_until
 from timing import in_time, unless_stalled
 
 N_VIPS = 25000
@@ -54,7 +54,8 @@ def test_vipd_answers_while_it_programs(own_cluster):
     wait_until(lambda: "ready" in asker.output(), "the asker has started", interval=0.02)
     # A reload interrupts the plan when thousands of services are there. vipd once read them all again then.
     since = time.monotonic()
-    wait_until(lambda: node.status()["kernel"]["services"] > N_VIPS / 2, "half of the services are there", 120)
+    wait_until(lambda: node.status()["kernel"]["services"] > N_VIPS / 2, "half of the services are there",
+               LARGE_PATIENCE)
     node.vipd.send(signal.SIGHUP)
     time.sleep(0.5)
     asker.stop()
@@ -95,7 +96,8 @@ def test_many_vips_end_at_once(own_cluster):
     node, document = cluster.nodes[0], cluster.dir / "tasks.json"
     put_document(document, ["web"] + [f"n{i}" for i in range(3000)])
     node.start_vipd(source=f"file:{document}", drain_timeout="3s")
-    wait_until(lambda: node.status()["kernel"]["routes"] == 3001 and node.status()["kernel"]["in_sync"], "they are there")
+    wait_until(lambda: node.status()["kernel"]["routes"] == 3001 and node.status()["kernel"]["in_sync"], "they are there",
+               LARGE_PATIENCE)
     put_document(document, ["web"])
     began = time.monotonic()
     wait_until(lambda: node.status()["kernel"]["routes"] == 1 and node.status()["kernel"]["in_sync"], "they are gone",

@@ -10,7 +10,7 @@ import time
 import postmortem
 import pytest
 from busy import no_new_tasks
-from cluster import Failure, ip, says, wait_until
+from cluster import LARGE_PATIENCE, PATIENCE, Failure, ip, says, wait_until
 from test_large_table import put_document
 from timing import TooSlow
 
@@ -116,8 +116,8 @@ def containers(cluster):
     subprocess.run(["rm", "-rf", cni_dir(cluster.nodes[0])], check=True)
 
 
-def wait_programmed(container, name=None):
-    wait_until(lambda: container.view(name)["state"] == "programmed", f"{container.netns} is programmed: ")
+def wait_programmed(container, name=None, timeout=PATIENCE):
+    wait_until(lambda: container.view(name)["state"] == "programmed", f"{container.netns} is programmed: ", timeout)
 
 
 def test_a_container_follows_while_no_thread_can_start(cluster, containers):
@@ -380,7 +380,7 @@ def test_containers_take_turns(own_cluster):
         start(node, source=f"file:{document}")
         for c in both:
             c.register()
-            wait_programmed(c)
+            wait_programmed(c, timeout=LARGE_PATIENCE)
             assert count(c) == 1201
         put_document(document, ["other"] + [f"n{i}" for i in range(20000)] + ["redis"])
         for c in both:

@@ -77,6 +77,10 @@ def wait_reset(connections, ends=("client", "server")):
     return time.monotonic() - began
 
 
-def wait_programmed(paper, node):
+def wait_programmed(paper, node, timeout=PATIENCE):
     wanted = {f"{protocol} {endpoint(a, port)}": b for (protocol, a, port), b in paper.vips(node).items()}
-    wait_until(lambda: node.services() == wanted and node.status()["kernel"]["in_sync"], "the kernel has the table")
+
+    def is_programmed():
+        # To read a large table again and again would take the guest's only processor from vipd.
+        return node.status()["kernel"]["in_sync"] and node.services() == wanted and node.status()["kernel"]["in_sync"]
+    wait_until(is_programmed, "the kernel has the table", timeout)

@@ -8,6 +8,7 @@ import subprocess
 import time
 
 import pytest
+from cluster import LARGE_PATIENCE
 from masters import Masters
 from overlay import REPO, VIPCTL, wait_until
 from timing import TooSlow, in_time
@@ -224,7 +225,8 @@ def test_a_long_listing_lets_others_ask(overlay, node):
                                                            for k in range(1000)]}}]}},
          "statuses": [{"state": "TASK_RUNNING", "timestamp": 1.0, "container_status": {
              "network_infos": [{"ip_addresses": [{"ip_address": node.address}]}]}}]} for i in range(130)])
-    wait_until(lambda: (node.ask("/v1/status") or {}).get("table", {}).get("backends", 0) > 130000, "they are in the table")
+    wait_until(lambda: (node.ask("/v1/status") or {}).get("table", {}).get("backends", 0) > 130000, "they are in the table",
+               LARGE_PATIENCE)
 
     def share():
         """Of the time that a listing takes: the longest that another client waits meanwhile."""
