@@ -9,6 +9,8 @@ enum backend_state rules_first_state(struct arrival a)
 		return BACKEND_UNHEALTHY;
 	if (a.in_use)
 		return BACKEND_WORKING;
+	if (a.has_flows)
+		return BACKEND_DOUBTED;
 	return a.vip_is_new && !a.long_gone ? BACKEND_DOUBTED : BACKEND_ABSENT;
 }
 

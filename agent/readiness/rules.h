@@ -57,6 +57,8 @@ struct arrival {
 	bool in_use;     /* The previous vipd has left the backend in use. */
 	bool long_gone;  /* The backend's host has been missing for HEALTH_PAUSE or longer. */
 	bool vip_is_new; /* This node has not had the backend's VIP before. */
+	/* The previous vipd has left UDP flows with the backend, so the backend was not out. */
+	bool has_flows;
 };
 enum backend_state rules_first_state(struct arrival a);
 

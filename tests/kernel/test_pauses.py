@@ -285,15 +285,33 @@ def test_after_a_quick_reboot_an_open_port_is_no_passed_check(cluster):
             assert [line for line in h.events()[before:] if f"{ADDRESS}:{PORT['backup']}" in line] == []
 
 
-@pytest.mark.long
-def test_a_vipd_that_starts_during_a_pause_waits_like_the_others(cluster):
+@pytest.mark.parametrize("replaced", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_vipd_that_starts_during_a_pause_waits_like_the_others(cluster, replaced):
+    """With `replaced`, the host that pauses has an earlier id, which has left."""
+    cluster.vipd_options.update(forget_after="100s")  # an id leaves after half of it
     with Hosts(cluster) as h:
         first, second = h.nodes
-        began = time.monotonic()
+        for node in h.nodes:
+            with inside(node.netns):
+                h.enter_context(socket.socket(type=socket.SOCK_DGRAM)).bind(("", 7053))
+            (node.dir / "udp.conf").write_text(f"[udp]\nvip = {ADDRESS}:7053\nprotocol = udp\n")
+        if replaced:
+            first.kill_vipd()
+            first.start_vipd(services_dir=first.dir, state_dir=first.dir / "new")
+            wait_until(lambda: any(m["left"] for m in h.client.api("/v1/nodes")), "the earlier id has left", 90)
+
+        def udp():
+            """A flow stays with a backend for as long as that is a destination, also with weight 0."""
+            return h.client.services().get(f"udp {ADDRESS}:7053", {})
+        wait_until(lambda: list(udp().values()) == [1, 1], "both hosts get flows")
+        session, began = h.session_at("equal", first), time.monotonic()
         with h.paused(first):
             h.client.restart_vipd(services_dir=h.client.dir)
+            wait_until(lambda: len(udp()) < 2 or h.used("backup") != [first], "the first clients move")
+            assert time.monotonic() - began >= 3, udp()
             h.wait("backup", [second])
-            assert time.monotonic() - began >= 3
+            wait_until(lambda: list(udp()) == [f"{second.address}:7053"], "the flows move")
+        session.assert_works()
 
 
 @pytest.mark.long

@@ -27,6 +27,8 @@ static void test_the_first_state_is_the_first_that_fits(void **state)
 	assert_int_equal(
 		rules_first_state((struct arrival){false, false, true, true}), BACKEND_ABSENT);
 	assert_int_equal(rules_first_state((struct arrival){.vip_is_new = true}), BACKEND_DOUBTED);
+	assert_int_equal(rules_first_state((struct arrival){.long_gone = true, .has_flows = true}),
+		BACKEND_DOUBTED);
 	assert_int_equal(rules_first_state((struct arrival){0}), BACKEND_ABSENT);
 }
 
