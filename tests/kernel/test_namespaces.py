@@ -237,6 +237,22 @@ def test_only_what_is_ours_in_there(cluster, containers):
     assert "mine" in c.run("ipset save") and "7.7.7.8" in c.run("ip route show table local")
 
 
+def test_a_new_vip_leaves_a_service_that_was_made_in_there_meanwhile(cluster, containers):
+    """vipd plans that change from what it remembers of the container. It must not claim the port even for a moment:
+    if it were killed then, the next vipd would take the service for its own."""
+    c, node = containers(1), cluster.nodes[0]
+    start(node, audit_interval="1h")
+    cluster.deploy("/web", IP_VIP)
+    cluster.wait_backends(VIP, cluster.backends("/web"), [node])
+    c.register()
+    wait_programmed(c)
+    c.run("ipvsadm -A -t 1.2.3.5:80 -s rr && ipvsadm -a -t 1.2.3.5:80 -r 10.0.0.12:80 -m -w 7")
+    before = c.services(), c.view()["steps"]
+    cluster.deploy("/clash", {"VIP_0": "1.2.3.5:80"})
+    wait_until(lambda: c.view()["conflicts"] == 1, "the clash is told")
+    assert (c.services(), c.view()["steps"]) == before
+
+
 def test_bad_files_disturb_nothing(cluster, containers):
     c, node = containers(1), cluster.nodes[0]
     write_file(node, "garbage", random.Random(1).randbytes(200))

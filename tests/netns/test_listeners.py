@@ -15,7 +15,7 @@ import uuid
 
 import pytest
 from cluster import BUILD, REPO, ip, wait_until
-from timing import in_time
+from timing import in_time, wait_in_time
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 NODE, CONTAINER = "10.7.0.1", "172.16.7.2"
@@ -202,6 +202,23 @@ def test_a_rule_beside_a_program_in_the_other_family(node, container, watch):
         time.sleep(0.2)  # the handshakes become rare
         map_port(node, 31000)
         w.wait(PUBLISHED, "yes")
+
+
+def test_a_container_that_restarts_beside_a_program_in_the_other_family(node, container, watch):
+    """Its rule is known, so its port is not vacant. That would get two handshakes a second, and be back late."""
+    def refused():
+        lines = container.call(pathlib.Path("/proc/thread-self/net/snmp").read_text).splitlines()
+        return int(dict(zip(*(l.split() for l in lines if l.startswith("Tcp:"))))["OutRsts"])
+    six = f"tcp/[{NODE6}]:31000"
+    map_port(node, 31000)
+    with node.listen(31000, NODE6):
+        with container.listen(80):
+            w = watch(PUBLISHED, six)
+            w.wait(six, "yes")
+            wait_target(w, True)
+        w.wait(PUBLISHED, "no")
+        before = refused()
+        wait_in_time(lambda: refused() >= before + 20, "the container gets twenty handshakes", 5)
 
 
 def test_a_rule_that_comes_after_the_socket(node, container, watch):

@@ -423,6 +423,26 @@ static void test_next_task(void **state)
 	close(fd);
 }
 
+/* A proxy holds the published port, as Docker's does. What counts is the port that it leads to now. */
+static void test_a_published_port_that_leads_to_another_port(void **state)
+{
+	struct world *w = *state;
+	int proxy = listening(&loopback4, 0, 10), open = listening(&loopback4, 0, 10);
+	int closed = bound(SOCK_STREAM, &loopback4, 0, false);
+	struct own_backend b = at(IPPROTO_TCP, &loopback4, port_of(proxy));
+
+	b.container = loopback4;
+	b.container_port = port_of(closed);
+	watch(w, &b);
+	wait_for(w, &b, LISTENING_NO);
+	b.container_port = port_of(open);
+	watch(w, &b);
+	wait_for(w, &b, LISTENING_YES);
+	close(closed);
+	close(open);
+	close(proxy);
+}
+
 /* Nodes with different versions of vipd tell each other these. */
 static void test_task_numbers(void **state)
 {
@@ -677,6 +697,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_accept_queue, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_shared_queue, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_next_task, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_published_port_that_leads_to_another_port, setup, teardown),
 		WITH_IPV6(test_order),
 		cmocka_unit_test(test_task_numbers),
 		cmocka_unit_test(test_many_queries),

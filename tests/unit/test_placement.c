@@ -312,6 +312,21 @@ static void test_a_walled_off_node_keeps_the_pool_until_it_is_drained(void **sta
 	assert_false(is_walled_off_after(&w, 0));
 }
 
+/* A node whose HAProxy is late takes no address over. One slow answer must not cause that. */
+static void test_a_silent_haproxy_is_late_after_two_seconds(void **state)
+{
+	struct proxy_record r = {0};
+
+	pool_rules_take_news(&r, PROXY_NEWS_SILENCE, 2 * NSEC_PER_SEC - 1);
+	assert_int_equal(r.state, PROXY_WORKS);
+	pool_rules_take_news(&r, PROXY_NEWS_SILENCE, 1);
+	assert_int_equal(r.state, PROXY_LATE);
+	pool_rules_take_news(&r, PROXY_NEWS_ANSWER, 1);
+	assert_int_equal(r.state, PROXY_WORKS);
+	pool_rules_take_news(&r, PROXY_NEWS_REFUSAL, 1);
+	assert_int_equal(r.state, PROXY_LATE);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -327,6 +342,7 @@ int main(void)
 		cmocka_unit_test(test_servers_count_only_once_they_have_lasted),
 		cmocka_unit_test(test_each_condition_of_a_wall_is_needed),
 		cmocka_unit_test(test_a_walled_off_node_keeps_the_pool_until_it_is_drained),
+		cmocka_unit_test(test_a_silent_haproxy_is_late_after_two_seconds),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
