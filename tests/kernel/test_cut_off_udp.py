@@ -12,7 +12,6 @@ from namespace import inside
 from timing import wait_in_time
 
 ADDRESS, PORT = "1.2.6.2", 7053
-pytestmark = pytest.mark.long
 
 
 class Servers(contextlib.ExitStack):
@@ -65,6 +64,7 @@ class Servers(contextlib.ExitStack):
             time.sleep(0.05)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["cable", "link", "split"])
 @pytest.mark.parametrize("backup", [False, True])
 def test_udp_turns_to_the_backend_of_its_own_host(own_cluster, fault, backup):
@@ -84,6 +84,7 @@ def test_udp_turns_to_the_backend_of_its_own_host(own_cluster, fault, backup):
         assert (s.send(flow) is own) != backup
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("answer", [True, False])
 def test_a_flow_that_is_idle_meanwhile_stays(own_cluster, answer):
     own, far = own_cluster.master, own_cluster.nodes[0]
@@ -98,6 +99,7 @@ def test_a_flow_that_is_idle_meanwhile_stays(own_cluster, answer):
         assert [s.send(flow) for flow in flows] == [far] * 5
 
 
+@pytest.mark.long
 def test_a_backup_keeps_its_flows_if_the_main_host_has_died_meanwhile(own_cluster):
     own, far = own_cluster.master, own_cluster.nodes[0]
     with Servers(own_cluster, [own, far], lambda node: f"backup = {node is own}") as s:
@@ -110,6 +112,7 @@ def test_a_backup_keeps_its_flows_if_the_main_host_has_died_meanwhile(own_cluste
         s.keeps_going_to(own, flow, 20)
 
 
+@pytest.mark.quick
 def test_errors_of_a_router_are_no_answers(own_cluster):
     own, (far, router) = own_cluster.master, own_cluster.nodes
     with Servers(own_cluster, [own, far], lambda node: f"backup = {node is own}") as s:
@@ -121,6 +124,7 @@ def test_errors_of_a_router_are_no_answers(own_cluster):
             wait_in_time(lambda: s.send(flow, next(sizes)) is own, "the flow moves", 12)
 
 
+@pytest.mark.long
 def test_a_backup_keeps_its_flows_when_another_vip_gets_a_client(own_cluster):
     own, far = own_cluster.master, own_cluster.nodes[0]
     other = f"[other]\nvip = {ADDRESS}:7001\nprotocol = udp"
@@ -135,6 +139,7 @@ def test_a_backup_keeps_its_flows_when_another_vip_gets_a_client(own_cluster):
             s.keeps_going_to(own, flow, 8)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("answer", [True, False])
 def test_udp_stays_if_only_the_gossip_is_blocked(own_cluster, answer):
     """A server that answers has a firewall that also drops TCP at its port."""
@@ -149,6 +154,7 @@ def test_udp_stays_if_only_the_gossip_is_blocked(own_cluster, answer):
             s.keeps_going_to(far, flow, 8)
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=6)
 def test_udp_without_answers_turns_to_its_side_of_a_split(cluster):
     """The near host's firewall drops TCP at the backend's port."""
@@ -168,6 +174,7 @@ def test_udp_without_answers_turns_to_its_side_of_a_split(cluster):
         s.wait_used(6)
 
 
+@pytest.mark.long
 @pytest.mark.cluster(nodes=6)
 def test_a_backup_beyond_the_split_stays_at_rest(cluster):
     near, main, backup, *_ = cluster.nodes

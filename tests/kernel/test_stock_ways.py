@@ -115,8 +115,7 @@ def test_the_nodes_haproxy_is_a_second_way_before_its_first_client(world):
         assert (outside.dead(), own.dead()) == (0, 0), node.run("ss -tn; cat /proc/net/ip_vs_conn").stdout
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("where", ["far", "node"])
+@pytest.mark.parametrize("where", ["far", pytest.param("node", marks=pytest.mark.long)])
 def test_a_direct_connection_is_a_second_way(world, where):
     node = world.node
     world.serve(getattr(world, where))
