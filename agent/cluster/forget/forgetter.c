@@ -32,6 +32,12 @@
  */
 #define REPAIR_SPREAD (200 * NSEC_PER_MSEC)
 #define REPAIR_SPREAD_PER_NODE (2 * NSEC_PER_MSEC)
+/*
+ * A host that has shut down for good is forgotten after this time, in which the news of its lost links spreads. To
+ * forget a host drops all unsent news about it. A node without that news would see the host up, and revoke its
+ * tombstone.
+ */
+#define DEPARTURE_DELAY (500 * NSEC_PER_MSEC)
 
 /* A forgotten node (one that was removed from the cluster) that gossip reports as up again. */
 struct returning {
@@ -48,7 +54,7 @@ struct forgetter {
 	struct tombstones tombstones;
 	size_t n_returning;
 	struct returning returning[TOMBSTONES_KEPT];
-	sd_event_source *check, *repair;
+	sd_event_source *check, *repair, *departures;
 };
 
 static uint64_t wall_seconds(void)
@@ -295,6 +301,26 @@ static void forget_host(struct forgetter *f, const struct overlay_node *host)
 	apply_tombstones(f, &fresh);
 }
 
+/* Forgets each host that shut down for good at least DEPARTURE_DELAY ago. */
+static int on_departures(sd_event_source *source, uint64_t usec, void *userdata)
+{
+	struct forgetter *f = userdata;
+	const struct liveness *l = cluster_liveness(f->cluster);
+	nsec_t now = now_ns(), next = UINT64_MAX;
+
+	for (const struct overlay_node *n = liveness_next(l, NULL); n; n = liveness_next(l, n)) {
+		if (!n->for_good || n->status != GOSSIP_STATUS_DOWN ||
+			tombstones_cover(&f->tombstones, n->id, n->incarnation))
+			continue;
+		if (n->told + DEPARTURE_DELAY <= now)
+			forget_host(f, n);
+		else if (n->told + DEPARTURE_DELAY < next)
+			next = n->told + DEPARTURE_DELAY;
+	}
+	timer_at(f->departures, next);
+	return 0;
+}
+
 static void on_status(
 	void *userdata, const struct overlay_node *node, enum gossip_status before, nsec_t since)
 {
@@ -302,8 +328,9 @@ static void on_status(
 
 	if (tombstones_cover(&f->tombstones, node->id, node->incarnation))
 		timer_at(f->check, 0);
-	else if (node->for_good && node->status == GOSSIP_STATUS_DOWN)
-		forget_host(f, node);
+	else if (node->for_good && node->status == GOSSIP_STATUS_DOWN &&
+		 !timer_is_on(f->departures))
+		timer_at(f->departures, node->told + DEPARTURE_DELAY);
 }
 
 /* ---- creating and freeing ---- */
@@ -321,6 +348,7 @@ struct forgetter *forgetter_new(sd_event *loop, const struct config *config,
 	f->handler = *handler;
 	f->check = loop_timer(loop, on_check, f);
 	f->repair = loop_timer(loop, on_repair, f);
+	f->departures = loop_timer(loop, on_departures, f);
 	read_document(f, &f->tombstones);
 	refuse_documents(f);
 	timer_at(f->check, 0);
@@ -335,6 +363,7 @@ struct forgetter *forgetter_free(struct forgetter *f)
 		return NULL;
 	sd_event_source_disable_unref(f->check);
 	sd_event_source_disable_unref(f->repair);
+	sd_event_source_disable_unref(f->departures);
 	free(f);
 	return NULL;
 }
