@@ -406,6 +406,13 @@ def test_it_says_that_udp_is_left_out(node):
     wait_until(lambda: "time.vip" not in str(node.vipctl("vips")), "the VIPs have gone")
 
 
+@pytest.mark.parametrize("where", ["--address=10.0.0.100/24", "--on=0.0.0.0:81"])
+def test_a_port_is_only_for_the_networks_that_it_allows(node, where):
+    vipctl(node, "expose", "db:90", where, "--allow=192.0.2.0/24", status=None)
+    [document] = documents(node).values()
+    assert [backend.get("allow") for backend in document["haproxy"]["backends"]] == [["192.0.2.0/24"]]
+
+
 def test_trusted_proxies_need_a_site(node):
     assert "no site is exposed yet" in vipctl(node, "expose", "--trusted-proxies=10.0.8.0/24", status=1)
     assert not documents(node)

@@ -108,6 +108,18 @@ def test_the_application_answers_only_with_errors(sites):
 
 
 @pytest.mark.long
+def test_a_firewall_on_the_public_node_keeps_it_from_the_application(sites):
+    """The public node must be among the causes of the site's problem, because the application works."""
+    def is_blamed():
+        return any(p["id"] == "site-down" and sites.public.address in p["caused_on"]
+                   for p in sites.private.status()["problems"]["list"])
+    sites.expose("web:8080", SHOP)
+    wait_standing([sites.private], "ok")
+    sites.public.run("ip rule add ipproto tcp dport 8080 blackhole")
+    wait_until(is_blamed, "the public node is the cause", 90, 0.5)
+
+
+@pytest.mark.long
 def test_one_path_fails_and_then_nobody_has_the_address(sites):
     api = sites.run_app("api", 8081)
     sites.expose("web:8080", SHOP, "--address=10.0.0.100/24")
