@@ -50,6 +50,18 @@ def assert_stays(client, name, *servers):
         time.sleep(0.2)
 
 
+@contextlib.contextmanager
+def why_at_failure(cluster, name):
+    """Prints what each vipd says about the name."""
+    try:
+        yield
+    except AssertionError:
+        for node in (n for n in cluster.nodes if n.vipd):
+            done = node.vipctl("why", name, json=False, check=False)
+            print(f"--- {node.name}: vipctl why {name}\n{done.stdout}{done.stderr}")
+        raise
+
+
 class Trial:
     """A client writes through vipd. The master's node has no vipd; there one writes through each HAProxy."""
 
@@ -183,13 +195,14 @@ def test_patroni(own_cluster):
         patroni = Patroni(own_cluster.nodes[:3], own_cluster.master)
     except Unavailable as e:
         pytest.skip(str(e))
-    trial = Trial(own_cluster, patroni)
-    trial.fill_slots()
-    trial.switch_over()
-    trial.lose_a_host()
-    trial.stop_each_vipd()
-    trial.switch_over_without_vipd()
-    trial.use_own_checks()
+    with why_at_failure(own_cluster, patroni.name):
+        trial = Trial(own_cluster, patroni)
+        trial.fill_slots()
+        trial.switch_over()
+        trial.lose_a_host()
+        trial.stop_each_vipd()
+        trial.switch_over_without_vipd()
+        trial.use_own_checks()
 
 
 @pytest.mark.skipif(not Redis.installed, reason="tools/deps database installs the server")

@@ -48,6 +48,7 @@ def write_secret(path, text):
 
 class Database:
     login = ""  # of the Writer: a role, or a password
+    write_pause = 0.05  # seconds between two writes of one kind
 
     def __init__(self):
         self.processes = {}
@@ -241,13 +242,13 @@ class Galera(MariaDB):
 
 
 class Writer:
-    """Writes 20 times a second by a new connection, and by one that it keeps open as long as it can."""
+    """Writes again and again by a new connection, and by one that it keeps open as long as it can."""
 
     def __init__(self, node, database, target=None, patience=2):
         script = pathlib.Path(__file__).with_name("write_always.py")
         self.target = target or database.vip(node)
-        self.process = node.spawn(f"writer-{node.name}-{self.target}",
-                                  [sys.executable, script, database.name, self.target, database.login, patience])
+        self.process = node.spawn(f"writer-{node.name}-{self.target}", [
+            sys.executable, script, database.name, self.target, database.login, patience, database.write_pause])
         postmortem.follow(node.netns, self.process.log, expected=True)
 
     def id_of(self, write):

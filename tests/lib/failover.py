@@ -13,7 +13,7 @@ from programs import where
 
 # For an election, or for a server to follow the new primary.
 PATIENCE = 120
-# The writers keep the guest's one core busy, so Patroni's rewind of a former primary takes minutes.
+# On a busy machine, Patroni's rewind of a former primary takes minutes.
 REWIND_PATIENCE = 480
 
 HAPROXY = """defaults
@@ -59,6 +59,8 @@ class Group(Database):
 class Patroni(Group):
     name, port, login = "postgres", 5432, "app"
     FILL = Postgres.FILL
+    # PostgreSQL starts a process for each connection. More of them would take the guest's one core from Patroni.
+    write_pause = 0.25
 
     def __init__(self, servers, store, synchronous=True):
         """etcd runs on `store`. One server has its API on 0.0.0.0."""

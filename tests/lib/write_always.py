@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""write_always.py DATABASE ADDRESS:PORT LOGIN PATIENCE: see databases.Writer. Prints a line for each write. It
-speaks the protocols itself, because a process for each write is too slow in a guest. It ends after ten minutes.
-At Sentinel's port, it asks for the master before each connection."""
+"""write_always.py DATABASE ADDRESS:PORT LOGIN PATIENCE PAUSE: see databases.Writer. Prints a line for each write. It
+speaks the protocols itself, because a process for each write is too slow in a guest. It ends after 12,000 new
+connections. At Sentinel's port, it asks for the master before each connection."""
 import re
 import socket
 import struct
@@ -11,7 +11,7 @@ import time
 
 ADDRESS, PORT = sys.argv[2].rsplit(":", 1)
 LOGIN = sys.argv[3].encode()
-PATIENCE = float(sys.argv[4])
+PATIENCE, PAUSE = map(float, sys.argv[4:6])
 MARIADB = sys.argv[1] in ("mariadb", "galera")
 SERVER = re.compile(rb"(?:laddr=|<)(\d+\.\d+\.\d+\.\d+)")
 
@@ -91,7 +91,7 @@ def keep_open():
     s = None
     while True:
         s = attempt("open", s)
-        time.sleep(0.05)
+        time.sleep(PAUSE)
 
 
 threading.Thread(target=keep_open, daemon=True).start()
@@ -99,4 +99,4 @@ for _ in range(12000):
     new = threading.Thread(target=attempt, args=("new", None), daemon=True)
     new.start()
     new.join(0.3)  # one that hangs must not hide when the next one would have worked
-    time.sleep(0.05)
+    time.sleep(PAUSE)
