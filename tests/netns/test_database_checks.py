@@ -315,7 +315,7 @@ def test_sentinel(hosts):
     a.run(["redis-cli", "-p", "26379", "acl", "setuser", "default", f">{PASSWORD}"])
     a.configure("sentinel", "")
     assert a.answer(*check).startswith(NO_LOGIN + "set sentinel_password for Sentinel 127.0.0.1 in")
-    a.configure("sentinel", f'password = "{PASSWORD}"\nsentinels = ' + "127.0.0.1 " * 9)
+    a.configure("sentinel", f'password = "{PASSWORD}"\nsentinels = ' + "127.0.0.1 " * 5)
     a.expect("passes", *check)
     sentinel.send(signal.SIGSTOP)
     assert a.answer(*check).startswith("unsure: no Sentinel answers; ")

@@ -17,8 +17,7 @@ from sites import DAY, SHOP, Signer, Sites
 ADDRESS = "10.0.0.100"
 
 
-@pytest.fixture(scope="module", name="sites")
-def shop():
+def run_shop():
     """The public node is called `front`. The commands run on the other one, which has no pool."""
     with Cluster(nodes=2) as cluster:
         sites, command = Sites(cluster), cluster.nodes[0].vipd_command
@@ -27,6 +26,17 @@ def shop():
         sites.start().run_app("web", 8080)
         sites.expose("web:8080", SHOP)
         yield sites
+
+
+@pytest.fixture(scope="module", name="sites")
+def shared_shop():
+    yield from run_shop()
+
+
+@pytest.fixture
+def own_sites():
+    """For a scenario that adds pools or stops a node, which the next one would see."""
+    yield from run_shop()
 
 
 @pytest.mark.quick
@@ -67,7 +77,8 @@ def write_pool(sites, action, name, frontend, status=0, **more):
     sites.vipctl("pool", action, file, status=status)
 
 
-def test_the_list_has_the_certificates_that_clients_get(sites):
+def test_the_list_has_the_certificates_that_clients_get(own_sites):
+    sites = own_sites
     (sites.secrets / "exact.pem").write_text("".join(Signer("odd\x1b[2J").issue("a.example.com", until=9 * DAY)))
     sites.vipctl("offer", "label:80", "--port=8080", "--host=label.example.org", f"--dir={sites.private.dir}/offers")
     write_pool(sites, "create", "listed", {
@@ -85,7 +96,9 @@ def test_the_list_has_the_certificates_that_clients_get(sites):
         assert samples[f"vipd_pool_certificate_expiry_timestamp_seconds{{{labels}}}"] == until
 
 
-def test_status_after_a_failed_update_and_of_a_silent_holder(sites):
+def test_status_after_a_failed_update_and_of_a_silent_holder(own_sites):
+    sites = own_sites
+
     def wait_status(words):
         return wait_until(lambda: words in (s := sites.vipctl("pool", "status", "lb", status=None)) and s, words)
 
