@@ -196,8 +196,11 @@ static void learn(struct world *w)
 static void read_stamps(const struct side *s, uint64_t ret[static VIPS])
 {
 	memset(ret, 0, VIPS * sizeof(*ret));
-	for (const struct vip *vip = s->table->vips; vip < s->table->vips + s->table->n_vips; vip++)
+	for (size_t i = 0; i < s->table->n_vips; i++) {
+		const struct vip *vip = &s->table->vips[i];
+
 		ret[vip->key.address.bytes[3]] = readiness_stamp(s->readiness, vip);
+	}
 }
 
 /* A VIP keeps its stamp while others come and go before it, and gets a new one if it changes. */
