@@ -46,3 +46,10 @@ def test_one_failure_is_enough(tmp_path, monkeypatch):
     assert len((kept / "master" / "ip_vs_conn").read_text().splitlines()) > 1
     events = map(json.loads, (kept / "node1" / "events.json").read_text().splitlines())
     assert "vip-added" in [e.get("kind") for e in events]
+
+
+def test_a_namespace_that_is_being_deleted_has_no_tables(tmp_path):
+    """`ip netns del` unmounts the file before it removes it. The thread that reads the clients' logs must outlive
+    that."""
+    (tmp_path / "unmounted").touch()
+    assert postmortem.kernel_table(str(tmp_path / "unmounted"), "ip_vs_conn") == ""

@@ -4,15 +4,20 @@ import contextlib
 import ctypes
 import os
 
-LIBC = ctypes.CDLL(None)
+LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+def _enter(file):
+    if LIBC.setns(file.fileno(), 0):
+        raise OSError(ctypes.get_errno(), "setns", file.name)
 
 
 @contextlib.contextmanager
 def inside(netns):
     """By its name or its path. A socket that is made meanwhile stays there."""
     with open("/proc/thread-self/ns/net") as home, open(os.path.join("/run/netns", netns)) as there:
-        assert LIBC.setns(there.fileno(), 0) == 0
+        _enter(there)
         try:
             yield
         finally:
-            assert LIBC.setns(home.fileno(), 0) == 0
+            _enter(home)
