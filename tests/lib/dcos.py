@@ -204,10 +204,12 @@ class DcosNode(contextlib.ExitStack):
         wait_until(self.node._vipd_answers, "vipd answers")
 
     def learn(self, n_backends):
-        """dcos-net hears of the tasks that vipd has, as soon as these are so many."""
+        """dcos-net hears of the tasks that vipd has, as soon as these are so many. Only a backend that vipd has
+        planned for the kernel shows the address of its container."""
         def table():
             vips = [v for v in self.node.api("/v1/table") if v["backends"][0]["framework"] == "marathon"]
-            return sum(len(v["backends"]) for v in vips) == n_backends and vips
+            backends = [b for v in vips for b in v["backends"]]
+            return len(backends) == n_backends and all(b["in_kernel"] or b["refused"] for b in backends) and vips
         vips, names = wait_until(table, f"vipd has {n_backends} backends", 60, 0.3), {}
         for v in vips:
             names.setdefault(v["name"], set()).add(v["address"])
