@@ -302,10 +302,12 @@ static void leave_if_due(struct gossip *g, struct absent *a, bool can_judge)
 static void notify_application(struct gossip *g, struct absent *a, bool can_judge)
 {
 	enum gossip_status status = status_without_test(g, a);
+	/* Until its links are known, a new member can seem replaced by its own predecessor. */
+	bool may_be_down = can_judge && !(a->replaced && absent_is_new(g, a));
 
 	if (a->probation_ends != 0)
 		return;
-	if ((a->left || a->replaced) && (can_judge || status != GOSSIP_STATUS_DOWN))
+	if ((a->left || a->replaced) && (may_be_down || status != GOSSIP_STATUS_DOWN))
 		verdict_announce(g, a, status);
 	if (a->left == a->left_told || g->members[a->member].status == GOSSIP_STATUS_UNKNOWN)
 		return;

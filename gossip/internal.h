@@ -630,6 +630,8 @@ void absent_add(struct gossip *g, uint16_t m);
 struct absent *absent_find(const struct gossip *g, uint16_t m);
 /* Since when nobody has heard its process or its kernel, if nobody does now. */
 nsec_t absent_silent(const struct absent *a);
+/* Whether this node has never seen the member up, and its first links may still come. */
+bool absent_is_new(const struct gossip *g, const struct absent *a);
 /* A new record came: it has started again, or others miss it (`age`: see wire_item). */
 void absent_learned(struct gossip *g, uint16_t m, bool reborn, uint64_t age);
 void verdict_tick(struct gossip *g);

@@ -137,6 +137,11 @@ nsec_t absent_silent(const struct absent *a)
 	return a->unheard > a->since ? a->unheard : a->since;
 }
 
+bool absent_is_new(const struct gossip *g, const struct absent *a)
+{
+	return !(g->members[a->member].flags & MEMBER_SEEN_UP) && g->now - a->since < NEW_TIME;
+}
+
 void absent_learned(struct gossip *g, uint16_t m, bool reborn, uint64_t age)
 {
 	struct absent *a = absent_find(g, m);

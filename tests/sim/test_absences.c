@@ -377,6 +377,29 @@ static void test_earlier_ids_cost_nothing_and_go(void **state)
 	in_each_world(one_host_is_rebuilt_often);
 }
 
+/*
+ * The new host is far, so the others know its record for a while before they know its links. If they find the old one
+ * down meanwhile, they must not say that of the new one. The simulator's own check of each verdict would fail.
+ */
+static void a_host_is_rebuilt_before_it_is_missed(struct world *w)
+{
+	unsigned latest = SUBJECT;
+
+	for (nsec_t gap = 0; gap < 500 * MSEC; gap += 20 * MSEC) {
+		sim_crash(w->sim, latest);
+		sim_run(w->sim, gap);
+		sim_take_address(w->sim, w->n_used, SUBJECT);
+		sim_slow(w->sim, w->n_used, 10 * MSEC);
+		latest = add_host(w, 0);
+		all_see(w, latest, UP, "the new id is up");
+	}
+}
+
+static void test_a_new_id_does_not_inherit_the_verdict_on_the_old_one(void **state)
+{
+	in_each_world(a_host_is_rebuilt_before_it_is_missed);
+}
+
 static void many_workers_are_deleted(struct world *w)
 {
 	uint64_t when_new = idle_bytes(w);
@@ -496,6 +519,7 @@ int main(void)
 		cmocka_unit_test(test_a_lone_survivor_loses_the_dead_when_new_hosts_come),
 		cmocka_unit_test(test_a_cut_off_node_keeps_calling_at_a_limited_rate),
 		cmocka_unit_test(test_earlier_ids_cost_nothing_and_go),
+		cmocka_unit_test(test_a_new_id_does_not_inherit_the_verdict_on_the_old_one),
 		cmocka_unit_test(test_hosts_that_have_left_cost_little),
 		cmocka_unit_test(test_the_last_two_hosts_judge_each_other),
 		cmocka_unit_test(test_contacts_are_tried_in_turn),
