@@ -6,7 +6,7 @@ long_parts=(netns kernel unit tsan churn no-nat stock package systems weeks)
 
 ring_long-netns() { in_parts netns long-netns 4 -m 'long or random' tests/netns; }
 
-ring_long-kernel() { in_parts kernel long-kernel 2 -m 'long or random' tests/kernel; }
+ring_long-kernel() { in_parts kernel long-kernel 3 -m 'long or random' tests/kernel; }
 
 ring_long-unit() {
 	run_meson_tests build long-unit-random --suite random
@@ -85,12 +85,13 @@ once_more() {
 	done
 }
 
-# Parts that wait run beside those that compute. Each guest of the last two parts needs a processor of its own.
+# Parts that wait run beside those that compute. Guests have a high priority, so they would starve the part `netns`.
+# Each guest of the last two parts needs a processor of its own.
 run_long() {
 	local -x VIPD_SEED=$1
 	remark "To repeat the random tests: VIPD_SEED=$VIPD_SEED tests/run long"
 	say "Ring long, with VIPD_SEED=$VIPD_SEED"
-	side_by_side 'run_parts netns' 'run_parts kernel'
+	side_by_side 'run_parts netns kernel'
 	once_more netns kernel
 	side_by_side 'run_parts unit tsan churn' 'run_parts package no-nat stock'
 	once_more tsan no-nat stock
