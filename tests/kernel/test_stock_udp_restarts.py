@@ -89,11 +89,12 @@ def test_no_datagram_is_lost_and_no_flow_moves(own_cluster):
             flows.begin(near, vip["address"])
             flows.begin(box, vip["address"])
         answers = flows.ask()
-        assert len(answers) == 4 * FLOWS_OF_EACH_KIND and set(answers.values()) == {near.name, far.name}
+        ways = {(flow.partition(",")[0], backend) for flow, backend in answers.items()}
+        assert len(ways) == 8, "each client reaches each backend in each family"
 
         with flows.staying_with(answers):
             for node in far, near:
-                # The first start of the pair follows at once, and the second after the 3 s that move a flow.
+                # An absence of 4 s is longer than the 3 s after which a flow leaves a silent host.
                 for how, absence in (signal.SIGTERM, 0), (signal.SIGKILL, 0), (signal.SIGTERM, 4), (signal.SIGKILL, 4):
                     node.stop_vipd(how)
                     time.sleep(absence)
