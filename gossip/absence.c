@@ -16,7 +16,7 @@
  * age.
  *
  * A member is *replaced* once another member has been up at its address. The replaced member shows its successor's
- * status, and its age counts from when it became unreachable.
+ * status, and its age counts from when it became unreachable. But it is not called down while absent_is_new().
  *
  * forget.c takes over when the age reaches `forget_after`.
  */

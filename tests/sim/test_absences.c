@@ -378,8 +378,8 @@ static void test_earlier_ids_cost_nothing_and_go(void **state)
 }
 
 /*
- * The new host is far, so the others know its record for a while before they know its links. If they find the old one
- * down meanwhile, they must not say that of the new one. The simulator's own check of each verdict would fail.
+ * The new host is 10 ms away, so the others know its record for a while before they know its links. If they find the
+ * old one down meanwhile, they must not say that of the new one. The simulator's own check of each verdict would fail.
  */
 static void a_host_is_rebuilt_before_it_is_missed(struct world *w)
 {
@@ -398,6 +398,33 @@ static void a_host_is_rebuilt_before_it_is_missed(struct world *w)
 static void test_a_new_id_does_not_inherit_the_verdict_on_the_old_one(void **state)
 {
 	in_each_world(a_host_is_rebuilt_before_it_is_missed);
+}
+
+/* Its address goes to a machine that is still off, so the simulator accepts a verdict without a test. */
+static void a_new_host_dies_while_it_joins(struct world *w)
+{
+	unsigned latest = SUBJECT;
+
+	for (nsec_t life = 20 * MSEC; life < 140 * MSEC; life += 10 * MSEC) {
+		unsigned brief = w->n_used++;
+
+		sim_crash(w->sim, latest);
+		sim_take_address(w->sim, brief, SUBJECT);
+		sim_slow(w->sim, brief, 10 * MSEC);
+		sim_start(w->sim, brief);
+		sim_contact(w->sim, brief, 0);
+		sim_run(w->sim, life);
+		sim_crash(w->sim, brief);
+		sim_take_address(w->sim, w->n_used, SUBJECT);
+		sim_run(w->sim, 5 * SEC);
+		check(w, view_of(w, 0, brief) != HEARD, "its address does not count as alive");
+		latest = add_host(w, 0);
+	}
+}
+
+static void test_a_new_id_is_spared_only_for_seconds(void **state)
+{
+	in_each_world(a_new_host_dies_while_it_joins);
 }
 
 static void many_workers_are_deleted(struct world *w)
@@ -520,6 +547,7 @@ int main(void)
 		cmocka_unit_test(test_a_cut_off_node_keeps_calling_at_a_limited_rate),
 		cmocka_unit_test(test_earlier_ids_cost_nothing_and_go),
 		cmocka_unit_test(test_a_new_id_does_not_inherit_the_verdict_on_the_old_one),
+		cmocka_unit_test(test_a_new_id_is_spared_only_for_seconds),
 		cmocka_unit_test(test_hosts_that_have_left_cost_little),
 		cmocka_unit_test(test_the_last_two_hosts_judge_each_other),
 		cmocka_unit_test(test_contacts_are_tried_in_turn),
