@@ -193,12 +193,10 @@ static enum verdict verdict_of(const struct backend_standing *b)
  * cluster for good does not: the VIP has only become smaller. */
 static bool is_missed(const struct standing *s, size_t i)
 {
-	const struct overlay_node *host;
+	const struct liveness *l = s->in->liveness;
 
-	if (!s->backends[i].blamed)
-		return false;
-	host = s->in->liveness ? liveness_find(s->in->liveness, &s->vip->backends[i].agent) : NULL;
-	return !host || !host->for_good || s->backends[i].weight;
+	return s->backends[i].blamed && (s->backends[i].weight || !l ||
+						!liveness_is_gone_for_good(l, &s->vip->backends[i].agent));
 }
 
 static void decide(struct standing *s)
