@@ -54,7 +54,7 @@ def test_a_failing_backend_leaves_and_returns(cluster):
              "deadlocks": "answered none of its last 5 requests"}
     backends, vips = start(cluster, dict.fromkeys(words, "answers"))
     client, other, begun = cluster.master, cluster.nodes[1], events(cluster.master)[-1]["seq"]
-    loads = [client.load(vip, connections=0, new=20, timeout=2) for vip, _ in vips.values()]
+    loads = [client.load(vip, connections=0, new=10, timeout=2) for vip, _ in vips.values()]
     backends.change({four[0]: way for way, (_, four) in vips.items()})
     for way, (vip, four) in vips.items():
         cluster.wait_backends(f"tcp {vip}", set(four[1:]), [client] if way == "drops" else [client, other])

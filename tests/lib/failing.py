@@ -14,6 +14,7 @@ FILE says: {"ADDRESS:PORT": way}. It reads the file again on SIGHUP. The ways:
     polls      answers after up to three seconds
     slams      resets after each answer
 """
+import concurrent.futures
 import contextlib
 import ctypes
 import json
@@ -29,6 +30,8 @@ import time
 
 SO_ATTACH_FILTER = 26
 SOURCE_ADDRESS = 2**32 - 0x100000 + 12  # in a socket filter: SKF_NET_OFF, and its place in the IPv4 header
+# A new thread for each connection costs a guest more than all its daemons. The limit is never reached.
+WORKERS = concurrent.futures.ThreadPoolExecutor(max_workers=100_000)
 
 
 class Backends:
@@ -82,7 +85,7 @@ class Server:
             if self.way == "hangs":
                 time.sleep(0.1)
             else:
-                threading.Thread(target=self.serve, args=[self.listener.accept()[0]], daemon=True).start()
+                WORKERS.submit(self.serve, self.listener.accept()[0])
 
     def serve(self, client):
         body = f"pid {self.listener.getsockname()[1]} host {self.address} says hello\n"
