@@ -965,14 +965,20 @@ static void echo_sample(struct gossip *g, struct link *l, const struct wire_beat
 		rtt_sample(g, l, sent + held);
 }
 
-/* Measures by a heartbeat. False if it came before, or a later one has. */
+/*
+ * Measures by a heartbeat. False if it came before, or a later one has.
+ *
+ * A number outdates lower ones only for as long as a datagram can be late. It may be from another link: a replaced one,
+ * or that to an earlier id at this node's address.
+ */
 static bool beat_measure(struct gossip *g, struct link *l, const struct wire_beat *beat)
 {
 	uint16_t gap = beat->seq - l->seq_in - 1;
+	bool is_lower = gap >= 0x8000;
 
-	if (l->any_in && gap >= 0x8000)
+	if (l->any_in && is_lower && g->now - l->received <= GOSSIP_ANSWER_TIME)
 		return false;
-	if (l->any_in) {
+	if (l->any_in && !is_lower) {
 		for (unsigned i = 0; i < gap && i < 8; i++)
 			loss_sample(g, l, true);
 		loss_sample(g, l, false);

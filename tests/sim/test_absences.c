@@ -400,6 +400,36 @@ static void test_a_new_id_does_not_inherit_the_verdict_on_the_old_one(void **sta
 	in_each_world(a_host_is_rebuilt_before_it_is_missed);
 }
 
+static void check_no_loss(const struct world *w)
+{
+	struct gossip_neighbour n;
+
+	for (unsigned i = 0; i < w->n_used; i++)
+		for (size_t at = 0; sim_running(w->sim, i) &&
+				    gossip_neighbour_next(sim_gossip(w->sim, i), &at, &n);)
+			check(w, n.loss_permille < 200, "no link seems to lose packets");
+}
+
+/* The new host gets the last heartbeats for the old one, whose links are hours old and so have other numbers. */
+static void a_host_is_rebuilt_between_two_heartbeats(struct world *w)
+{
+	unsigned latest = SUBJECT;
+
+	for (unsigned round = 0; round < 12; round++) {
+		skip_time(w, HOUR + sim_random(w->sim, 3 * HOUR));
+		sim_crash(w->sim, latest);
+		sim_take_address(w->sim, w->n_used, SUBJECT);
+		latest = add_host(w, 0);
+		sim_run(w->sim, 20 * SEC);
+		check_no_loss(w);
+	}
+}
+
+static void test_heartbeats_for_the_old_id_do_not_spoil_the_new_links(void **state)
+{
+	in_each_world(a_host_is_rebuilt_between_two_heartbeats);
+}
+
 /* Its address goes to a machine that is still off, so the simulator accepts a verdict without a test. */
 static void a_new_host_dies_while_it_joins(struct world *w)
 {
@@ -547,6 +577,7 @@ int main(void)
 		cmocka_unit_test(test_a_cut_off_node_keeps_calling_at_a_limited_rate),
 		cmocka_unit_test(test_earlier_ids_cost_nothing_and_go),
 		cmocka_unit_test(test_a_new_id_does_not_inherit_the_verdict_on_the_old_one),
+		cmocka_unit_test(test_heartbeats_for_the_old_id_do_not_spoil_the_new_links),
 		cmocka_unit_test(test_a_new_id_is_spared_only_for_seconds),
 		cmocka_unit_test(test_hosts_that_have_left_cost_little),
 		cmocka_unit_test(test_the_last_two_hosts_judge_each_other),

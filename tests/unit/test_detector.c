@@ -66,6 +66,29 @@ static void test_later_links_have_later_numbers(void **state)
 	gossip_free(g);
 }
 
+/* A heartbeat does not name its receiver. So a rebuilt host may get one that was meant for its earlier id, with any
+ * number. The true ones must not count as older for long, although a heartbeat that was overtaken still does. */
+static void test_a_stray_heartbeat_does_not_outdate_the_true_ones_for_long(void **state)
+{
+	struct gossip *g = node();
+	const struct link *l;
+
+	assert_int_equal(gossip_tick(g, SEC), 0);
+	greet(g, 2, 1);
+	l = link_of(g, member_find(g, 2));
+	beat(g, SEC, 2, 2, 0);
+	beat(g, 2 * SEC, 2, 1, 0);
+	assert_int_equal(l->seq_in, 2);
+	beat(g, 2 * SEC, 2, 20000, 0);
+	for (uint16_t i = 3; i <= 8; i++)
+		beat(g, SEC + i * 500 * MSEC, 2, i, 0);
+	assert_int_equal(l->seq_in, 8);
+	for (uint16_t i = 9; i <= 20; i++)
+		beat(g, SEC + i * 500 * MSEC, 2, i, 0);
+	assert_true(l->loss < 20 * PERCENT);
+	gossip_free(g);
+}
+
 /* Node 1 with a link to 2. */
 static struct gossip *linked(void)
 {
@@ -187,6 +210,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_later_links_have_later_numbers),
+		cmocka_unit_test(test_a_stray_heartbeat_does_not_outdate_the_true_ones_for_long),
 		cmocka_unit_test(test_kernel_not_asked_is_no_vote),
 		cmocka_unit_test(test_hearer_keeps_its_word_valid),
 		cmocka_unit_test(test_late_answer_counts_for_two_seconds),
