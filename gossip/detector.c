@@ -966,19 +966,19 @@ static void echo_sample(struct gossip *g, struct link *l, const struct wire_beat
 }
 
 /*
- * Measures by a heartbeat. False if it came before, or a later one has.
+ * Measures by a heartbeat. Returns false for a duplicate, or for one that a later heartbeat has overtaken.
  *
- * A number outdates lower ones only for as long as a datagram can be late. It may be from another link: a replaced one,
- * or that to an earlier id at this node's address.
+ * The last accepted number may belong to another link: a replaced one, or the sender's link to an earlier id at this
+ * node's address. So it outdates others only for as long as a datagram can be late.
  */
 static bool beat_measure(struct gossip *g, struct link *l, const struct wire_beat *beat)
 {
 	uint16_t gap = beat->seq - l->seq_in - 1;
-	bool is_lower = gap >= 0x8000;
+	bool is_old = gap >= 0x8000;
 
-	if (l->any_in && is_lower && g->now - l->received <= GOSSIP_ANSWER_TIME)
+	if (l->any_in && is_old && g->now - l->received <= GOSSIP_ANSWER_TIME)
 		return false;
-	if (l->any_in && !is_lower) {
+	if (l->any_in && !is_old) {
 		for (unsigned i = 0; i < gap && i < 8; i++)
 			loss_sample(g, l, true);
 		loss_sample(g, l, false);

@@ -396,7 +396,7 @@ static void test_hosts_have_names_unless_they_share_them(void **state)
 }
 
 /* The table follows the overlay by a moment, so it still has the backend of a host that has just been forgotten. */
-static void test_a_host_that_has_shut_down_for_good_is_never_missed(void **state)
+static void test_a_service_is_not_missed_after_a_shutdown_for_good(void **state)
 {
 	struct world *w = *state;
 	struct overlay_node n = {.id = 1, .status = GOSSIP_STATUS_DOWN, .n_addresses = 1,
@@ -414,6 +414,8 @@ static void test_a_host_that_has_shut_down_for_good_is_never_missed(void **state
 	expect_standing(w, "ok", "");
 	liveness_retire(w->liveness, n.id);
 	liveness_forgotten(w->liveness, n.id, NOW);
+	expect_standing(w, "degraded", "10.0.0.5 is down"); /* The master still counts on this task. */
+	w->backends[0].task = "redis@10.0.0.5";
 	expect_standing(w, "ok", "");
 }
 
@@ -999,7 +1001,7 @@ int main(void)
 		T(test_the_advice_warns_of_a_public_address),
 		T(test_the_node_is_part_of_the_standing),
 		T(test_hosts_have_names_unless_they_share_them),
-		T(test_a_host_that_has_shut_down_for_good_is_never_missed),
+		T(test_a_service_is_not_missed_after_a_shutdown_for_good),
 		T(test_a_reported_time_is_corrected_by_the_clock_of_its_node),
 		T(test_failing_backends_count_as_in_the_kernel),
 		T(test_no_vip_works_without_the_address_of_the_node),

@@ -2,6 +2,7 @@
 #include "agent/base/arena.h"
 #include "agent/inspect/standing/reasons.h"
 #include "agent/readiness/roles.h"
+#include "agent/table/task_id.h"
 
 const char *verdict_text(enum verdict v)
 {
@@ -193,10 +194,16 @@ static enum verdict verdict_of(const struct backend_standing *b)
  * cluster for good does not: the VIP has only become smaller. */
 static bool is_missed(const struct standing *s, size_t i)
 {
-	const struct liveness *l = s->in->liveness;
+	const struct backend_standing *b = &s->backends[i];
+	const struct overlay_node *host;
 
-	return s->backends[i].blamed && (s->backends[i].weight || !l ||
-						!liveness_is_gone_for_good(l, &s->vip->backends[i].agent));
+	if (!b->blamed || b->weight || !s->in->liveness)
+		return b->blamed;
+	host = liveness_find(s->in->liveness, &s->vip->backends[i].agent);
+	if (host)
+		return !host->for_good;
+	/* A host that is down and unknown has been forgotten. Its services go with the next table, but tasks stay. */
+	return !(b->faults & REASONS_HOST && task_id_is_service(s->vip->backends[i].task));
 }
 
 static void decide(struct standing *s)
