@@ -6,7 +6,13 @@ long_parts=(netns kernel unit tsan churn no-nat stock package systems weeks)
 
 ring_long-netns() { in_parts netns long-netns 4 -m 'long or random' tests/netns; }
 
-ring_long-kernel() { in_parts kernel long-kernel 3 -m 'long or random' tests/kernel; }
+# Three databases and their writers need a whole processor, so the guests of test_failover.py do not share one.
+ring_long-kernel() {
+	local failovers=tests/kernel/test_failover.py
+	in_parts kernel long-kernel 3 -m 'long or random' --ignore $failovers tests/kernel
+	local status=$?
+	in_parts kernel long-kernel-failover 2 -m 'long or random' $failovers && return $status
+}
 
 ring_long-unit() {
 	run_meson_tests build long-unit-random --suite random
