@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A public node with HAProxy, and the usual pool for applications that publish themselves."""
 import contextlib
+import re
 import socket
 
 import postmortem
@@ -45,6 +46,16 @@ def make_autocert(node, folder):
     file = folder / "autocert.pem"
     node.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
               "-subj", f"/CN={node.name}", "-keyout", file, "-out", file])
+
+
+def wait_known_to_work(node, url):
+    """Waits until the node knows that a task of this URL listens. An answer does not show that: while no task is known to work,
+    requests go to all of them, also to new ones that do not listen yet."""
+    def has_task_without_remark():
+        said = node.vipctl("why", "--all", url, json=False).stdout
+        assert re.search(r"OK task \S+, task [^ :]+ ", " ".join(said.split())), said
+        return True
+    wait_until(has_task_without_remark, f"{node.name} knows that a task of {url} listens")
 
 
 def expose_on_two(cluster, address):

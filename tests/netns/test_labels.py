@@ -6,7 +6,7 @@ import sys
 
 import pytest
 from cluster import REPO, Cluster, lingering, wait_until
-from public import Public, ask_haproxy
+from public import Public, ask_haproxy, wait_known_to_work
 
 MARATHON = "127.0.0.1:8080"  # on the master's node
 
@@ -52,6 +52,7 @@ def test_blue_green(public):
         wait_until(lambda: colour in public.get("any", port=10100), f"{colour} serves")
 
     deploy("blue")
+    wait_known_to_work(public.node, f"http://{address}/")
     loads = [public.client.load(f"{address}:{port}", connections=4, new=20, rate=1000) for port in (80, 10100)]
     before = public.reloads()
     for old, new in ("blue", "green"), ("green", "blue"), ("blue", "green"):

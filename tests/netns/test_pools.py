@@ -9,7 +9,7 @@ import time
 import pytest
 from cluster import REPO, Cluster, lingering, wait_until
 from port import metrics
-from public import ask_haproxy, reloads, start_haproxy
+from public import ask_haproxy, reloads, start_haproxy, wait_known_to_work
 from timing import in_time
 
 DOCUMENTS = REPO / "tests" / "golden" / "pools"
@@ -490,6 +490,7 @@ def test_scale_and_blue_green(pools):
         wait_until(lambda: pools.servers(node) == cluster.backends(app), f"HAProxy has the {n} tasks")
         return reloads(pools.folder(node))
     before = scale("/svc-blue", 1)
+    wait_known_to_work(node, f"http://{target}/")
     stream = pools.client.load(target, connections=0, streams=1, no_reconnect=True)
     load = pools.client.load(target, connections=16, new=20)
     grown = scale("/svc-blue", 20)
