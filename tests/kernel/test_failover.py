@@ -360,8 +360,10 @@ def test_postgres_without_a_free_slot(own_cluster, own_check):
     wait_used(client, "postgres", a)
     wait_used(client, "postgres-read", b)
 
-    with full_slots(a, pg.port, pg.FILL), full_slots(b, pg.port, pg.FILL):
-        wait_until(lambda: "its check cannot tell" in a.vipd.output(), "the primary's check gets no slot")
+    # vipd's session keeps its slot until the next login, 30 s later. It could take that slot again, unless the reserved
+    # ones are in use, too.
+    with full_slots(a, pg.port, pg.FILL_RESERVED), full_slots(b, pg.port, pg.FILL_RESERVED):
+        wait_until(lambda: "its check cannot tell" in a.vipd.output(), "the primary's check gets no slot", PATIENCE)
         a.restart_vipd(services_dir=a.dir)
         assert_stays(client, "postgres", a)
         assert used(client, "postgres-read") == {b.address}

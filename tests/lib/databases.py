@@ -89,6 +89,7 @@ class Redis(Database):
 class Postgres(Database):
     name, port, installed = "postgres", 5432, PG.exists()
     FILL = "\0\0\0\x24\0\3\0\0user\0app\0database\0postgres\0\0"
+    FILL_RESERVED = "\0\0\0\x29\0\3\0\0user\0postgres\0database\0postgres\0\0"  # as the superuser
     listen = "*"  # "{}" stands for the node's address
     AS_USER = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"]
 
