@@ -8,7 +8,7 @@ import time
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
-from releases import LAST_VIPD, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7
+from releases import LAST_VIPD, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
 from test_namespaces import cni_dir, containers  # noqa: F401 (a fixture)
 from waiting import Sockets, wait_reset
 
@@ -248,8 +248,8 @@ def test_the_rest_ends_when_ipvs_has_forgotten(cluster, sockets, containers, whe
 
 @pytest.mark.long
 @pytest.mark.skipif(not (LAST_VIPD and VIPD_0_4 and VIPD_0_3), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("old", [LAST_VIPD, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3],
-                         ids=["last", "0.7", "0.6", "0.5", "0.4", "0.3"])
+@pytest.mark.parametrize("old", [LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3],
+                         ids=["last", "0.8", "0.7", "0.6", "0.5", "0.4", "0.3"])
 def test_an_upgrade_moves_no_client(cluster, sockets, old):
     hosts = Sticky(cluster, sockets, old=old)
     node = hosts.node

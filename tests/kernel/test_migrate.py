@@ -14,7 +14,7 @@ from container import Container
 from dcos import SUFFIX, DcosNode
 from endpoints import endpoint
 from namespace import inside
-from releases import LAST_VIPD
+from releases import VIPD_0_8
 from stock import REQUEST, with_ipset_protocol
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT, which DC/OS needs")
@@ -306,7 +306,7 @@ def test_check_tries_the_kernel(dcos):
 @pytest.mark.long
 @pytest.mark.parametrize("vipd, fault, error", [
     (VIPD, "HOSTSHIM_NO_DUMMY=1", "dummy"),
-    pytest.param(LAST_VIPD, "HOSTSHIM_IPSET=6", "4097", marks=pytest.mark.skipif(not LAST_VIPD, reason="needs 0.8.0"))],
+    pytest.param(VIPD_0_8, "HOSTSHIM_IPSET=6", "4097", marks=pytest.mark.skipif(not VIPD_0_8, reason="needs 0.8.0"))],
     ids=["no module", "0.8.0"])
 def test_a_vipd_that_cannot_program_the_kernel_gets_no_node(dcos, vipd, fault, error):
     dcos.install_vipd(*with_ipset_protocol(7), fault, vipd)

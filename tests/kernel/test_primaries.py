@@ -9,7 +9,7 @@ import time
 import pytest
 from cluster import wait_until
 from provider import MINUTE, Provider
-from releases import LAST_VIPD, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7
+from releases import LAST_VIPD, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
 from timing import in_time
 from waiting import Sockets, is_reset, wait_reset
 
@@ -274,8 +274,8 @@ class Sampler(threading.Thread):
 
 @pytest.mark.long
 @pytest.mark.skipif(not (LAST_VIPD and VIPD_0_4 and VIPD_0_3), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("old_vipd", [LAST_VIPD, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3],
-                         ids=["last", "0.7", "0.6", "0.5", "0.4", "0.3"])
+@pytest.mark.parametrize("old_vipd", [LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3],
+                         ids=["last", "0.8", "0.7", "0.6", "0.5", "0.4", "0.3"])
 @pytest.mark.parametrize("order", ["cab", "bac", "abc"])
 @pytest.mark.cluster(nodes=3)
 def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order, old_vipd):

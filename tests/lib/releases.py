@@ -17,10 +17,10 @@ WITH_KERNEL = [release for release in RELEASES if (release / "kernel").exists()]
 WITH_CRASH = [release for release in RELEASES if (release / "crash").exists()]
 # Those that store format 6. Their folder `tasks` has the boots in which a node first saw its tasks.
 WITH_TASKS = [release for release in RELEASES if (release / "tasks").exists()]
-# The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.2.0 to 0.5.0 and
-# 0.7.0 only for the ring `long`, so a test that needs one of them must have that mark.
-LAST_VIPD, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3, VIPD_0_2, VIPD_0_1 = (
-    os.environ.get(f"VIPD_OLD{v}") for v in ("", "_0_7", "_0_6", "_0_5", "_0_4", "_0_3", "_0_2", "_0_1"))
+# The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.2.0 to 0.5.0,
+# 0.7.0 and 0.8.0 only for the ring `long`, so a test that needs one of them must have that mark.
+LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3, VIPD_0_2, VIPD_0_1 = (
+    os.environ.get(f"VIPD_OLD{v}") for v in ("", "_0_8", "_0_7", "_0_6", "_0_5", "_0_4", "_0_3", "_0_2", "_0_1"))
 
 NO_BOOT = "0" * 32
 # The memories of services and tasks. They have a boot id, and a checksum in their first line.

@@ -11,7 +11,7 @@ import pytest
 from cluster import VIPCTL, VIPD, wait_until
 from masters import Masters
 from port import metrics
-from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
 from services import NAME, REDIS, Services, new_boot, resolve
 from timing import in_time
 from vipctl import stdout_line, vipctl
@@ -23,7 +23,8 @@ def earlier(program, name, *marks):
 
 
 # 0.3.0 ignores the files of changes.
-SINCE_0_3 = [earlier(LAST_VIPD, "last"), earlier(VIPD_0_7, "0.7", pytest.mark.long),
+SINCE_0_3 = [earlier(LAST_VIPD, "last"),
+             earlier(VIPD_0_8, "0.8", pytest.mark.long), earlier(VIPD_0_7, "0.7", pytest.mark.long),
              earlier(VIPD_0_6, "0.6", pytest.mark.long), earlier(VIPD_0_5, "0.5", pytest.mark.long),
              earlier(VIPD_0_4, "0.4", pytest.mark.long), earlier(VIPD_0_3, "0.3", pytest.mark.long)]
 downgrades = pytest.mark.parametrize("older", SINCE_0_3)

@@ -9,7 +9,7 @@ from cluster import VIPD, wait_until
 from database_hosts import needs
 from databases import Postgres
 from provider import MINUTE, Provider
-from releases import LAST_VIPD
+from releases import VIPD_0_8
 
 pytestmark = needs(Postgres)
 
@@ -146,9 +146,9 @@ def test_a_check_that_may_not_read_the_identifier_passes_quietly(provider):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@pytest.mark.skipif(not VIPD_0_8, reason="git does not have version 0.8.0")
 def test_a_node_of_0_8_obeys_the_bar_and_keeps_the_identifier(provider):
-    team = Team(provider, LAST_VIPD)
+    team = Team(provider, VIPD_0_8)
     team.lose_volume()
     team.wait_refused()
     team.client.vipctl("primary", "postgres", team.primary.address)  # That node writes a record without an identifier.

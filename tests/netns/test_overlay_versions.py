@@ -10,11 +10,12 @@ from cluster import VIPD
 from masters import Masters
 from overlay import wait_until
 from paper import Backend, Paper
-from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7
+from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
 
 pytestmark = [
     pytest.mark.skipif(not (LAST_VIPD and VIPD_0_1), reason="git does not have the earlier releases"),
     pytest.mark.parametrize("release", [pytest.param(LAST_VIPD, id="last"),
+                                        pytest.param(VIPD_0_8, id="0.8", marks=pytest.mark.long),
                                         pytest.param(VIPD_0_7, id="0.7", marks=pytest.mark.long),
                                         pytest.param(VIPD_0_6, id="0.6", marks=pytest.mark.long),
                                         pytest.param(VIPD_0_5, id="0.5", marks=pytest.mark.long),
@@ -85,7 +86,7 @@ def test_both_take_the_same_steps(overlay, rng, release):
             return
         # Since 0.5.0, UDP flows leave a task that is not healthy.
         protocol = rng.choice(["tcp", "tcp", "udp"])
-        all_healthy = protocol == "udp" and release not in (LAST_VIPD, VIPD_0_7, VIPD_0_6, VIPD_0_5)
+        all_healthy = protocol == "udp" and release not in (LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5)
         backends = [Backend(rng.choice(hosts).address, next(ports), healthy=all_healthy or rng.random() < 0.8)
                     for _ in range(rng.randrange(1, 5))]
         paper.set_app(app, rng.choice(labels), backends, protocol)
@@ -94,7 +95,7 @@ def test_both_take_the_same_steps(overlay, rng, release):
         def same():
             old, new = (kinds(n.steps()) for n in observers)
             # Since 0.4.0, UDP flows stay with a silent host at first. It gets no new ones if there are other hosts.
-            if before_cut and release not in (LAST_VIPD, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4):
+            if before_cut and release not in (LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4):
                 new -= collections.Counter(step.replace(" del ", " edit ") + " weight 0"
                                            for step in old - before_cut if step.startswith("destination del udp"))
             assert old == new, f"only the old one: {dict(old - new)}; only the new one: {dict(new - old)}"

@@ -11,7 +11,7 @@ import time
 import pytest
 from cluster import REPO, VIPD, Cluster, wait_until
 from public import ask_haproxy
-from releases import LAST_VIPD, VIPD_0_7
+from releases import VIPD_0_7, VIPD_0_8
 from sites import SHOP, Sites
 
 CANARY = {8001: 45, 8002: 45, 8003: 1}
@@ -182,15 +182,15 @@ def test_an_idle_site_is_read_rarely_and_a_users_pool_never():
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@pytest.mark.skipif(not VIPD_0_8, reason="git does not have version 0.8.0")
 def test_no_request_fails_in_an_upgrade_or_a_downgrade():
     def has_canary():
         w = weights(sites)
         return w and w[8001] == w[8002] == 45 * w[8003]
 
     with Cluster(nodes=2) as cluster:
-        sites = start(cluster, LAST_VIPD)
-        wait_until(has_canary, "the last release has set the weights")
+        sites = start(cluster, VIPD_0_8)
+        wait_until(has_canary, "0.8.0 has set the weights")
         with visitors(sites), send(sites, "/slow?n=8") as lasting:
             sites.public.stop_vipd()
             sites.start_public(slow_start="7s")
@@ -200,8 +200,8 @@ def test_no_request_fails_in_an_upgrade_or_a_downgrade():
             with stalled(sites.apps[8001]):
                 wait_lowered(sites)
             sites.public.stop_vipd()
-            sites.start_public(program=LAST_VIPD, slow_start="7s")
-            wait_until(has_canary, "the last release has undone the lowered weight")
+            sites.start_public(program=VIPD_0_8, slow_start="7s")
+            wait_until(has_canary, "0.8.0 has undone the lowered weight")
             assert b" 200 " in lasting.recv(999)
 
 

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from cluster import REPO, VIPCTL, VIPD, Cluster, listening_ports, wait_until
 from public import reloads
-from releases import LAST_VIPD
+from releases import VIPD_0_8
 from sites import SHOP, Sites
 
 PORTS = 3001, 3002
@@ -82,12 +82,12 @@ def test_a_visitor_stays_with_one_server():
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
-def test_a_node_of_the_last_release_serves_both_options():
-    with started(LAST_VIPD) as sites:
+@pytest.mark.skipif(not VIPD_0_8, reason="git does not have version 0.8.0")
+def test_a_node_of_0_8_serves_both_options():
+    with started(VIPD_0_8) as sites:
         old, nodes = sites.second.public, (sites.public, sites.second.public)
         assert "before 0.9.0" not in sites.expose("api:80", "plain.example.com")
-        old_expose = [LAST_VIPD.replace("agent/vipd", "tools/vipctl"), f"--socket={old.socket}", "expose", "api:80",
+        old_expose = [VIPD_0_8.replace("agent/vipd", "tools/vipctl"), f"--socket={old.socket}", "expose", "api:80",
                       "--https=plain.example.com", "--certificate=wild.pem"]
         assert old.run(old_expose).stdout.startswith("unchanged")
         assert "has a vipd before 0.9.0" in sites.expose("chat:80", SHOP, "--sticky", "--login=ann", input="x")

@@ -15,7 +15,7 @@ import vms
 from cluster import REPO
 from roots import output, run_in_guest
 
-LAST_RELEASE = "99f33cc"
+LAST_RELEASE = "35ee725"
 
 
 @pytest.mark.long
