@@ -80,6 +80,11 @@ def test_a_command_on_each_host_and_the_same_again(hosts):
     assert "mtu" in says(third, "join --public --set mtu=big", 2) and state_of(third) == before[2]
     said = says(third, "join --public")
     assert "install the package vipd-ingress" in said and "vipctl join --docker" in said
+    third.run("mkdir /var/lib/vipd-ingress; mv /usr/lib/python3/dist-packages/acme /root")
+    said = says(third, "join --accept-terms")
+    assert "install the packages python3-acme" in said and "can get certificates" not in said
+    third.run("mv /root/acme /usr/lib/python3/dist-packages")
+    assert "which can get certificates" in says(third, "join")
     assert "/var/run/docker.sock" in says(third, "join --docker")
     third.run("rm /run/docker.sock")
 

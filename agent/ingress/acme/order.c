@@ -6,8 +6,6 @@
 #include "agent/base/items.h"
 #include "agent/ingress/acme/certificate.h"
 
-/* The system's Python has the package python3-acme. Another Python may come first in PATH. */
-#define PYTHON "/usr/bin/python3"
 /* The ACME client is killed after this time. It gives up by itself a minute earlier (order.py). */
 #define ORDER_MAX (300 * NSEC_PER_SEC)
 /* An error message is cut to this many bytes, because this node sends it to the other nodes. */
@@ -22,7 +20,7 @@ int order_start(sd_event *loop, const struct config *config, const char *account
 	struct process **ret)
 {
 	const char *contact = strcmp(config->acme_contact, "-") == 0 ? "" : config->acme_contact;
-	const char *const argv[] = {PYTHON, "-I", "-W", "ignore", "-", config->acme_directory, host,
+	const char *const argv[] = {ORDER_PYTHON, "-I", "-W", "ignore", "-", config->acme_directory, host,
 		account, contact, config->acme_eab_file, NULL};
 	const struct process_options options = {
 		.argv = argv, .input = order_script, .time_limit = ORDER_MAX};

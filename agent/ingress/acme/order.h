@@ -4,6 +4,9 @@
 #include "agent/base/process.h"
 #include "agent/config.h"
 
+/* The system's Python has the package python3-acme. Another Python may come first in PATH. */
+#define ORDER_PYTHON "/usr/bin/python3"
+
 /* Starts the ACME client for `host`, and calls `done` when it has ended. `account` is the file with the account's key.
  * Returns 0 or a negative errno. */
 int order_start(sd_event *loop, const struct config *config, const char *account, const char *host,

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "tools/vipctl/setup/outcome.h"
 
+#include "agent/ingress/acme/order.h"
 #include "gossip/gossip.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/doctor/facts.h"
 #include "tools/vipctl/doctor/probe.h"
+#include "tools/vipctl/program.h"
 #include "tools/vipctl/setup/neighbours.h"
 
 /* How long to wait for vipd to join: 20 s for its start, and eight slow round trips to connect to another node. */
@@ -177,6 +179,13 @@ static bool add_membership(const struct facts *f, enum company company, struct f
 	return out->worst < SEVERITY_ERROR;
 }
 
+static bool has_acme_client(void)
+{
+	const char *const argv[] = {ORDER_PYTHON, "-I", "-c", "import acme.client", NULL};
+
+	return program_run(argv[0], argv, NULL, NULL) == 0;
+}
+
 static void add_public(const struct config *config, struct findings *out)
 {
 	out->check = "pools";
@@ -188,6 +197,11 @@ static void add_public(const struct config *config, struct findings *out)
 	else if (strcmp(config->ingress_role, "auto") != 0)
 		findings_add(out, SEVERITY_NOTE, NULL, NULL,
 			"ingress_role in vipd.conf decides which pools run here");
+	else if (config->acme_accept_terms && !has_acme_client())
+		findings_add(out, SEVERITY_WARNING, NULL,
+			"install the packages python3-acme and ca-certificates",
+			"this is a public node, but it cannot get certificates: the ACME client is "
+			"missing");
 	else
 		findings_add(out, SEVERITY_OK, NULL, NULL, "this is a public node%s",
 			config->acme_accept_terms ? ", which can get certificates"
