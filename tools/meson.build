@@ -37,6 +37,7 @@ vipctl = executable('vipctl',
 install_data('vipctl/vipctl.bash', rename: 'vipctl',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 
-install_data('vipd-migrate', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
+install_data('vipd-migrate', 'vipd-setup-dns', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
+install_data('dhcp-hook', install_dir: get_option('datadir') / 'vipd')
 
-install_man('vipctl/vipctl.8', 'vipd-migrate.8', 'vipload/vipload.1')
+install_man('vipctl/vipctl.8', 'vipd-migrate.8', 'vipd-setup-dns.8', 'vipload/vipload.1')

@@ -61,10 +61,6 @@ class Reader:
 
     def type(self, host, command, input=None):
         done = host.run("cd /root; " + command.replace("TOKEN", self.token), check=False, timeout=300, input=input)
-        if "systemd-resolved" in command and "apt-get" in command:  # the machine has its files already
-            host.run("/var/lib/dpkg/info/systemd-resolved.postinst configure; systemctl restart systemd-resolved")
-            assert host.path("/etc/resolv.conf").is_symlink()
-            assert not host.run("ss -Hlntu sport = :5353 or sport = :5355").stdout
         if command.startswith("vipctl init"):
             self.token = done.stdout.split()[-1]
         self.printed[command].append(done.stdout)

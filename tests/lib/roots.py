@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """For tests that make a root where there is a network, and run their scenarios with it where there is IPVS."""
 import os
+import pathlib
+import re
 import subprocess
 import sys
 
@@ -9,6 +11,12 @@ from cluster import REPO
 
 def output(command):
     return subprocess.run(command.split(), cwd=REPO, check=True, text=True, stdout=subprocess.PIPE).stdout.strip()
+
+
+def server_root(packages, release=None):
+    """An ordinary server without systemd-resolved; see make_root. By default it has this machine's release."""
+    release = release or re.search(r"^VERSION_CODENAME=(.*)", pathlib.Path("/etc/os-release").read_text(), re.M)[1]
+    return output(f"tests/lib/make_root --server {release} {packages}")
 
 
 def run_in_guest(*arguments, guest=(), **environment):

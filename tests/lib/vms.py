@@ -99,7 +99,7 @@ class Vm(Machine):
             f"{self.number:02x} netns {self.netns}", f"link set {self.port} master br0 up"], Network.SWITCH)
         self.bridge = "br0"
         self._process = subprocess.Popen(
-            ["nsenter", f"--net=/run/netns/{self.netns}", BOOT, os.environ["VIPD_ROOT"], self.scratch])
+            ["nsenter", f"--net=/run/netns/{self.netns}", BOOT, self.network.root, self.scratch])
 
     def _first_process(self):
         pid = self._process.pid
@@ -185,9 +185,9 @@ class Network:
     It forwards nothing."""
     SWITCH = "provider"
 
-    def __init__(self, more_interfaces=lambda number: ""):
-        """The function gives the last lines of a machine's /etc/network/interfaces."""
-        self.more_interfaces = more_interfaces
+    def __init__(self, more_interfaces=lambda number: "", root=None):
+        """The function gives the last lines of a machine's /etc/network/interfaces. `root` replaces VIPD_ROOT."""
+        self.more_interfaces, self.root = more_interfaces, root or os.environ["VIPD_ROOT"]
 
     def __enter__(self):
         self.dir = pathlib.Path(tempfile.mkdtemp())

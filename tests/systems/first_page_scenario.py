@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The first pages for plain hosts, typed from their text on machines with systemd. What they show must be printed.
 
-As at a provider, the three machines' default routes lead to a public link with IPv6, and resolv.conf is static."""
+As at a provider, the three machines' default routes lead to a public link with IPv6, and resolv.conf is static. They
+lack systemd-resolved at the start."""
 import contextlib
 import os
 import re
@@ -26,7 +27,6 @@ def rent(hosts, provider):
         host.run(f"set -e; ip link set pub0 up; "
                  f"ip address add 100.0.0.{i}/24 dev pub0; ip address add 2001:db8::{i}/64 dev pub0 nodad; "
                  "ip route replace default via 100.0.0.254; ip route replace ::/0 dev pub0; "
-                 "systemctl stop systemd-resolved; rm /etc/resolv.conf; "
                  "printf 'search example.net\\nnameserver 100.0.0.254\\n' >/etc/resolv.conf")
     provider.spawn("dns", ["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
                            "--bind-interfaces", "--listen-address=100.0.0.254", "--local=/#/",
@@ -69,7 +69,6 @@ def address_chosen_by(name, host, *options):
 
 def test_on_one_machine():
     with Lan(nodes=1) as lan, bare_hosts(lan, 1) as [host]:
-        host.run("systemctl mask --now systemd-resolved")
         for number in range(1, 6):
             Reader([host]).follow("docs/start/one-machine.md", f"{number}. ")
         assert "vipd0" not in host.run("ip link").stdout
@@ -129,4 +128,4 @@ def test_from_bare_hosts_to_https():
         wait_until(shop, "the other public host serves", PATIENCE)
         wait_until(lambda: web_servers(hosts[2]) == {h.node.address for h in hosts} - {holder.address},
                    "the dead host is out", PATIENCE)
-        assert ports_seen(tap) - {5353, 5355} == {53}  # systemd-resolved also speaks mDNS and LLMNR
+        assert ports_seen(tap) == {53}

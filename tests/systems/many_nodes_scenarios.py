@@ -38,8 +38,6 @@ LIBRARIES = "/usr/lib/python3"
 @pytest.fixture(scope="module")
 def hosts():
     with Lan(nodes=2) as lan, bare_hosts(lan, 3) as hosts:
-        for host in hosts:
-            host.run(": >/etc/apt/sources.list")
         hosts[0].run("dpkg -i /root/vipd_*.deb && vipctl init --interface=eth0", timeout=300)
         yield hosts
 
@@ -52,6 +50,7 @@ def token(hosts):
 def assert_joined_in_secret(host, token, token_file, said):
     members = json.loads(host.run("vipctl members --json", check=False).stdout)
     assert any(m["address"] == "10.0.0.1" and m["status"] == "up" for m in members), members
+    assert host.run("getent -s dns hosts ns.vip.internal").stdout.startswith("127.0.0.61")
     assert host.path(token_file).stat().st_mode & 0o077 == 0
     said += host.run("journalctl").stdout
     assert token not in said and host.path("/etc/vipd/key").read_text().split()[-1] not in said
@@ -69,7 +68,7 @@ def test_ansible_joins_and_then_changes_nothing(hosts, token):
     ansible("vault encrypt token")
     play = "playbook -v --diff --connection=local --inventory=localhost, vipd.yml"
     said = ansible(play)
-    assert "changed=4 " in said
+    assert "changed=5 " in said
     assert_joined_in_secret(host, token, "/root/vipd-token", said)
     pid = host.show("vipd", "MainPID")
     assert "changed=0 " in ansible(play) and host.show("vipd", "MainPID") == pid

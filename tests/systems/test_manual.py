@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Builds the packages and a small Debian, and types pages of the manual there, where there is IPVS."""
 import pytest
-from roots import output, run_in_guest
+from roots import output, run_in_guest, server_root
 
 
 @pytest.fixture(scope="module")
 def environment():
     packages = output("tests/lib/build_debs --check")
-    root = output(f"tests/lib/make_root {packages}/first.deb {packages}/ingress.deb curl postgresql-client python3")
+    root = server_root(f"{packages}/first.deb {packages}/ingress.deb curl postgresql-client python3")
     return {"VIPD_PACKAGES": packages, "VIPD_ROOT": root,
             **{f"VIPD_{name.upper()}": output(f"tests/lib/get_program {name}") for name in ("consul", "nomad")}}
 

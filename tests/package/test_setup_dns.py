@@ -1,0 +1,232 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""vipd-setup-dns on ordinary servers: they have D-Bus, lack systemd-resolved, and get it from a mirror with a name."""
+import json
+import os
+import re
+import shutil
+
+import pytest
+from cluster import wait_until
+from dns_provider import DOMAIN, MIRROR, DnsProvider
+from reader import section, steps
+from vms import BOOT_TIME, SUBNET, Network
+
+PATIENCE = 60
+DHCP = "auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n"
+DROP_INS = "/etc/systemd/resolved.conf.d"
+# As cloud-init does, this unit holds D-Bus back until the network is up and it has looked a name up.
+EARLY_CLIENT = f"""[Unit]
+DefaultDependencies=no
+After=networking.service systemd-resolved.service
+Before=sysinit.target
+[Service]
+Type=oneshot
+ExecStart=sh -c 'getent -s dns hosts {MIRROR} >/run/early-client'
+"""
+
+
+@pytest.fixture
+def provider():
+    root = os.environ["VIPD_SERVER_ROOT"]
+    with Network(root=root) as network, DnsProvider(network.SWITCH, SUBNET, network.dir, f"{root}/srv/mirror") as p:
+        p.network = network
+        yield p
+
+
+def rent(provider, client=None):
+    """`client` is the host's program for DHCP. Without one, the address and resolv.conf are static."""
+    host = provider.network.new(1)
+    host.write("/etc/apt/sources.list", f"deb [trusted=yes] http://{MIRROR}/ ./\n")
+    host.write("/etc/resolv.conf", "" if client else f"search {DOMAIN}\nnameserver {provider.first}\n")
+    if client:
+        host.write("/etc/network/interfaces", DHCP)
+    if client == "dhcpcd":
+        host.link(os.path.realpath(f"{provider.network.root}/sbin/dhclient").removeprefix(provider.network.root), "none")
+        host.write("/etc/dhcpcd.conf", "option domain_name_servers, domain_search\nnoarp\nipv4only\nnohook hostname\n")
+    host.boot()
+    host.install()
+    wait_until(lambda: resolves(host, "mirror"), "the host has names without vipd", PATIENCE)
+    return host
+
+
+def resolves(host, name):
+    """As a program does that reads only /etc/resolv.conf."""
+    return host.run(f"getent -s dns hosts {name}", check=False).returncode == 0
+
+
+def uplinks(host):
+    return re.findall(r"^nameserver (.*)", host.run("cat /run/systemd/resolve/resolv.conf").stdout, re.M)
+
+
+def set_up(host, options="", status=0):
+    done = host.run(f"vipd-setup-dns {options} 2>&1", check=False, timeout=BOOT_TIME)
+    print(done.stdout)
+    assert done.returncode == status
+    return done.stdout
+
+
+def offer(host):
+    host.run("systemd-socket-activate -l 8080 -a true >/dev/null 2>&1 & vipctl offer web:8080 --keep", timeout=PATIENCE)
+
+
+def follow_first_page(host):
+    shutil.copy(host.path("/root/first.deb"), host.path("/root/vipd.deb"))
+    for step in steps(section("docs/start/first-cluster.md", "1. ")):
+        if step.prompt in ("all", "host1"):
+            said = host.run(re.sub(r"\./vipd_\S+", "/root/vipd.deb", step.command), timeout=BOOT_TIME).stdout
+    assert "names that end with .vip.internal resolve" in said
+    offer(host)
+
+
+def wait_for_renewals(provider, count):
+    wanted = provider.count_leases() + count
+    wait_until(lambda: provider.count_leases() >= wanted, "the lease is renewed", PATIENCE * count)
+
+
+def problems(host):
+    status = json.loads(host.run("vipctl --json status", check=False).stdout)
+    return {p["id"]: p for p in status["problems"]["list"] if p["check"] == "names"}
+
+
+def doctor(host):
+    return " ".join(host.run("vipctl doctor", check=False).stdout.split())
+
+
+def state(host):
+    """All that the script may change."""
+    return host.run("readlink /etc/resolv.conf; cat /etc/resolv.conf; systemctl is-active systemd-resolved; "
+                    "dpkg-query -W -f '${db:Status-Status} ${Package}\\n' '*resolv*' | grep ^installed; "
+                    f"find {DROP_INS} /etc/dhcp /usr/lib/dhcpcd /var/lib/vipd-setup-dns* -type f | sort", check=False).stdout
+
+
+def test_a_static_host_from_the_first_page_to_the_undoing(provider):
+    host = rent(provider)
+    ports = host.run("ss -Hlntu").stdout
+    follow_first_page(host)
+    for name in "web.vip.internal", MIRROR, "mirror", "nas", "printer.office.local":
+        assert resolves(host, name), name
+    opened = {line.split()[4] for line in host.run("ss -Hlntu").stdout.splitlines() if line not in ports}
+    assert {address for address in opened if not address.startswith("127.")} == {f"{host.address}:61420", "*:8080"}
+
+    before = state(host), host.show("systemd-resolved", "MainPID")
+    assert set_up(host) == "Nothing to change.\n" and (state(host), host.show("systemd-resolved", "MainPID")) == before
+
+    assert "docker0" in set_up(host, "--docker", 1)
+    host.run("ip link add docker0 up type bridge; ip address add 172.18.0.1/16 dev docker0")
+    assert '  "dns": ["172.18.0.1"]\n' in set_up(host, "--docker")
+    assert set_up(host, "--docker").startswith("Nothing to change.")
+    host.run("echo nameserver 172.18.0.1 >/root/container")
+    wait_until(lambda: host.run("unshare --mount sh -c 'mount --bind /root/container /etc/resolv.conf && "
+                                f"getent hosts web.vip.internal && getent hosts {MIRROR}'"), "it listens there", PATIENCE)
+
+    for step in steps(section("docs/ideas/host.md", "The resolver")):
+        host.run(step.command, timeout=BOOT_TIME)
+    assert resolves(host, "mirror") and "vipd" not in state(host) and not host.path("/etc/resolv.conf").is_symlink()
+
+
+@pytest.mark.parametrize("client", ["dhclient", pytest.param("dhcpcd", marks=pytest.mark.long),
+                                    pytest.param("resolvconf", marks=pytest.mark.long)])
+def test_names_hold_and_the_servers_follow_dhcp_also_without_vipd(provider, client):
+    host = rent(provider, client)
+    if client == "resolvconf":
+        host.run("apt-get update && apt-get install -y resolvconf && resolvconf -d original.resolvconf; "
+                 "echo search fixed.test >/etc/resolvconf/resolv.conf.d/base", timeout=BOOT_TIME)
+        wait_for_renewals(provider, 2)
+    follow_first_page(host)
+    wait_for_renewals(provider, 2)
+    pid = host.show("systemd-resolved", "MainPID")
+    wait_for_renewals(provider, 2)
+    assert host.show("systemd-resolved", "MainPID") == pid, "a renewal that changes nothing restarts nothing"
+    assert resolves(host, "web.vip.internal") and resolves(host, "mirror") and not problems(host)
+
+    host.shut_down()
+    provider.serve(provider.second)
+    host.add_unit("early-client", EARLY_CLIENT)
+    host.boot()
+    assert MIRROR in host.path("/run/early-client").read_text()
+    assert uplinks(host) == [provider.second] and resolves(host, "web.vip.internal")
+
+    host.run("apt-get purge -y vipd", timeout=BOOT_TIME)
+    provider.serve(provider.first, "other.test")
+    wait_until(lambda: uplinks(host) == [provider.first], "the server follows DHCP", PATIENCE)
+    wait_until(lambda: resolves(host, MIRROR), "other names resolve", PATIENCE)
+    search = re.search(r"^search (.*)", host.run("cat /etc/resolv.conf").stdout, re.M)[1].split()
+    assert set(search) == {"other.test"} | ({"fixed.test"} if client == "resolvconf" else set())
+
+
+def test_a_host_with_only_the_package_is_told_what_is_wrong_and_is_repaired(provider):
+    host = rent(provider, "dhclient")
+    host.run("apt-get update", timeout=BOOT_TIME)
+    host.run("kill -STOP $(cat /run/dhclient.eth0.pid); apt-get install -y --no-install-recommends systemd-resolved",
+             timeout=BOOT_TIME)
+    said = " ".join(host.run("vipctl init", timeout=BOOT_TIME).stdout.split())
+    assert "systemctl restart systemd-resolved" in said
+    offer(host)
+    problem = wait_until(lambda: problems(host).get("resolved-fails"), "vipd warns", PATIENCE)
+    assert problem["text"] in " ".join(host.run("vipctl why web", check=False).stdout.split())
+    host.run(problem["fix"])
+    wait_until(lambda: resolves(host, "web.vip.internal") and not problems(host), "the fix helps", PATIENCE)
+    wait_until(lambda: "web.vip.internal resolves" in doctor(host), "doctor agrees", PATIENCE)
+
+    host.run("kill -CONT $(cat /run/dhclient.eth0.pid)")
+    problem = wait_until(lambda: problems(host).get("name-fails"), "dhclient writes through the link", PATIENCE)
+    assert problem["fix"].startswith("run vipd-setup-dns") and "dhclient writes /etc/resolv.conf" in doctor(host)
+    set_up(host)
+    wait_for_renewals(provider, 2)
+    assert resolves(host, "web.vip.internal") and resolves(host, "mirror")
+    wait_until(lambda: not problems(host), "no warning is left", PATIENCE)
+
+
+def test_where_it_cannot_help_it_changes_nothing(provider):
+    host = rent(provider)
+    for prepare, words in [
+            ("echo nameserver 127.0.0.1 >/etc/resolv.conf", "a resolver of its own, at 127.0.0.1"),
+            (f"echo nameserver {host.address} >/etc/resolv.conf", f"at {host.address}"),
+            ("echo '# generated by tailscale' >>/etc/resolv.conf", "another program writes"),
+            ("mv /etc/resolv.conf /run/theirs; ln -s /run/theirs /etc/resolv.conf", "is a link to /run/theirs"),
+            ("systemctl mask systemd-resolved", "systemctl unmask"),
+            ("systemctl unmask systemd-resolved; : >/etc/apt/sources.list", "apt cannot fetch"),
+            ("rm /usr/bin/apt-get", "neither systemd-resolved nor apt")]:
+        host.run(f"rm /etc/resolv.conf; echo nameserver {provider.first} >/etc/resolv.conf; {prepare}")
+        before = state(host)
+        said = set_up(host, status=1)
+        assert words in said and "Nothing was changed" in said and state(host) == before
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_resolvconf", [False, True])
+def test_the_old_state_comes_back_if_other_names_fail(provider, has_resolvconf):
+    host = rent(provider, "dhclient")
+    if has_resolvconf:
+        host.run("apt-get update && apt-get install -y resolvconf && resolvconf -d original.resolvconf", timeout=BOOT_TIME)
+        wait_for_renewals(provider, 2)
+    host.run(f"mkdir -p {DROP_INS}; printf '[Resolve]\\nDNSOverTLS=yes\\n' >{DROP_INS}/theirs.conf")
+    before = state(host)
+    assert f"{MIRROR} does not resolve through systemd-resolved. The old state is back." in set_up(host, status=1)
+    assert resolves(host, "mirror") and state(host) == before
+    provider.serve(provider.second)
+    wait_until(lambda: provider.second in host.run("cat /etc/resolv.conf").stdout, "it follows DHCP as before", PATIENCE)
+
+    host.run(f"rm {DROP_INS}/theirs.conf")
+    follow_first_page(host)
+    assert resolves(host, "web.vip.internal") and uplinks(host) == [provider.second]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("moment", ["/var/lib/vipd-setup-dns", "/usr/bin/resolvectl", "/etc/.resolv.conf.systemd-resolved.bak"])
+@pytest.mark.parametrize("victims", ["the script", "apt too"])
+def test_it_can_be_repeated_after_it_was_killed(provider, moment, victims):
+    host = rent(provider, "dhclient")
+    host.run("systemd-run --unit=run vipd-setup-dns" if victims == "apt too" else
+             "setsid vipd-setup-dns >/dev/null 2>&1 & echo $! >/run/run.pid")
+    wait_until(host.path(moment).exists, "the moment has come", BOOT_TIME, 0.005)
+    assert host.path("/var/lib/vipd-setup-dns").exists()
+    if victims == "apt too":
+        host.run("systemctl kill --signal=KILL run")
+    else:
+        host.run("kill -KILL -$(cat /run/run.pid)")
+        wait_until(lambda: resolves(host, "mirror"), "the host has DNS without another run", PATIENCE)
+    assert "Finishing an interrupted run" in set_up(host)
+    follow_first_page(host)
+    assert resolves(host, "web.vip.internal") and resolves(host, "mirror") and uplinks(host) == [provider.first]
+    assert set_up(host) == "Nothing to change.\n"
