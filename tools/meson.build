@@ -9,15 +9,15 @@ dep_resolv = cc.find_library('resolv')
 lib_vipctl = static_library('vipctl',
   'vipctl/answer.c', 'vipctl/client.c', 'vipctl/columns.c', 'vipctl/disarm.c', 'vipctl/host_names.c', 'vipctl/json_errors.c', 'vipctl/program.c', 'vipctl/show.c', 'vipctl/style.c', 'vipctl/suggest.c',
   'vipctl/doctor/check_cluster.c', 'vipctl/doctor/check_containers.c', 'vipctl/doctor/check_daemon.c', 'vipctl/doctor/check_dcos.c', 'vipctl/doctor/check_host.c', 'vipctl/doctor/check_link.c',
-  'vipctl/doctor/check_tuning.c', 'vipctl/doctor/check_network.c',
+  'vipctl/doctor/check_tuning.c', 'vipctl/doctor/check_names.c', 'vipctl/doctor/check_network.c',
   'vipctl/doctor/check_settings.c', 'vipctl/doctor/checks.c', 'vipctl/doctor/containers.c',
   'vipctl/doctor/filter.c', 'vipctl/doctor/firewall.c', 'vipctl/doctor/gather.c', 'vipctl/doctor/listed.c', 'vipctl/doctor/probe.c',
   'vipctl/setup/membership.c', 'vipctl/setup/network.c', 'vipctl/setup/neighbours.c', 'vipctl/setup/outcome.c', 'vipctl/setup/settings.c',
   'vipctl/setup/setup.c', 'vipctl/setup/token.c', 'vipctl/setup/unit.c',
-  dependencies: [dep_config, dep_findings, dep_keys, dep_mesos, dep_json, dep_curl, dep_mnl],
+  dependencies: [dep_config, dep_dns, dep_findings, dep_keys, dep_mesos, dep_json, dep_curl, dep_mnl],
   include_directories: root_inc)
 dep_vipctl = declare_dependency(link_with: lib_vipctl,
-  dependencies: [dep_config, dep_findings, dep_keys, dep_mesos, dep_json, dep_curl, dep_hostport, dep_resolv],
+  dependencies: [dep_config, dep_dns, dep_findings, dep_keys, dep_mesos, dep_json, dep_curl, dep_hostport, dep_resolv],
   include_directories: root_inc)
 
 vipctl = executable('vipctl',

@@ -11,11 +11,14 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "agent/base/array.h"
+#include "agent/base/dcos.h"
 #include "agent/base/resolve.h"
 #include "agent/base/text.h"
+#include "agent/dns/server_check.h"
 #include "agent/table/names.h"
 
 /* Name resolution counts as broken after this many failed look-ups in a row. They take 6 s or more, which is longer
@@ -36,9 +39,11 @@ struct name_check {
 	const struct config *config;
 	const struct dns *dns;
 	struct resolver *resolver;
+	struct server_check servers;
 	char *name;
 	struct stat hosts, seen[ARRAY_SIZE(files)];
 	bool is_asking;
+	bool has_new_files; /* One of `files` has changed since the last successful look-up. */
 	/* The next look-up starts at this time. UINT64_MAX means that none is scheduled. */
 	nsec_t due;
 	unsigned int n_failures; /* This many look-ups have failed in a row. */
@@ -106,6 +111,38 @@ static bool is_wrong(const struct hosts_entry *e, const struct dns_zone *zone)
 	       !ip_addr_equal(&e->address, &vip->v6);
 }
 
+static bool rotates_to_vipd(const struct name_servers *s)
+{
+	return s->rotate && name_servers_find(s, REPLY_ADDRESS);
+}
+
+/* Has the servers asked one by one, now that glibc finds the name for the first time, or again. dcos-net answers the
+ * names on DC/OS. */
+static void begin_to_work(struct name_check *c)
+{
+	if (!rotates_to_vipd(&c->servers.last))
+		c->servers.n_denials = 0;
+	if (!dcos_is_here())
+		server_check_soon(&c->servers);
+}
+
+static void describe_partial(struct name_check *c)
+{
+	const struct name_servers *servers = &c->servers.last;
+	const struct ip_addr *culprit = name_servers_culprit(servers);
+	const bool rotates = rotates_to_vipd(servers);
+	struct name_state *s = &c->state;
+	char text[IP_ADDR_STRLEN];
+
+	memset(&s->partial, 0, sizeof(s->partial));
+	if (!c->servers.n_denials || !culprit || !(rotates || s->works))
+		return;
+	(void)snprintf(s->partial.text, sizeof(s->partial.text),
+		rotates ? SOME_LOOK_UPS_FAIL : SOME_PROGRAMS_FAIL, ip_addr_format(culprit, text));
+	s->partial.fix = rotates ? SOME_LOOK_UPS_FIX : SOME_PROGRAMS_FIX;
+	s->partial.is_problem = server_check_is_sure(&c->servers);
+}
+
 /* Starts the look-up that tests whether the host's resolver forwards queries to vipd. The resolver calls this function
  * again when the look-up has ended, however late. That call records the result and schedules the next look-up. */
 static void look_up(void *userdata)
@@ -121,12 +158,16 @@ static void look_up(void *userdata)
 	resolver_forget(c->resolver, c->name);
 	for (size_t i = 0; i < listen->n; i++)
 		if (ip_addr_equal(&got, &listen->list[i].address)) {
-			c->state.have_resolved = true;
+			if (!c->state.works || c->has_new_files)
+				begin_to_work(c);
+			c->has_new_files = false;
+			c->state.have_resolved = c->state.works = true;
 			c->state.file = files[0];
 			c->n_failures = 0;
 			c->due = MIN(c->due, now_ns() + REPEAT_AFTER);
 			return;
 		}
+	c->state.works = false;
 	c->n_failures++;
 	c->due = MIN(c->due, now_ns() + (NSEC_PER_SEC << MIN(c->n_failures, doublings)));
 }
@@ -145,6 +186,9 @@ const struct name_state *name_check_update(struct name_check *c)
 		if (has_changed(files[i], &c->seen[i])) {
 			s->file = c->n_failures ? s->file : files[i];
 			c->due = 0;
+			c->has_new_files = true;
+			if (c->servers.has_led_here)
+				server_check_soon(&c->servers);
 			/* A newly configured resolver may need a moment, so retry with short pauses again. */
 			if (!s->have_resolved)
 				c->n_failures = 0;
@@ -153,7 +197,13 @@ const struct name_state *name_check_update(struct name_check *c)
 		c->due = UINT64_MAX;
 		look_up(c);
 	}
-	s->fail = has_names && c->n_failures >= FAILURES_MIN;
+	if (has_names)
+		server_check_update(&c->servers, c->name, &c->config->dns_listen);
+	else
+		c->servers.n_denials = 0;
+	s->servers_have_led_here = c->servers.has_led_here;
+	describe_partial(c);
+	s->fail = has_names && c->n_failures >= FAILURES_MIN && !*s->partial.text;
 	return s;
 }
 
@@ -164,6 +214,7 @@ struct name_check *name_check_new(
 
 	c->config = config;
 	c->dns = dns;
+	c->servers = SERVER_CHECK_INIT;
 	c->name = xasprintf("ns.%s.",
 		config->source_kind == SOURCE_NONE ? config->services_zone : NAMES_SUFFIX);
 	/* If no resolver can be created, no look-up runs, and so none is reported as failed. */
@@ -176,6 +227,7 @@ struct name_check *name_check_free(struct name_check *c)
 	if (!c)
 		return NULL;
 	resolver_free(c->resolver);
+	server_check_done(&c->servers);
 	drop_entries(&c->state);
 	free(c->name);
 	free(c);

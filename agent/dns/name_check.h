@@ -7,9 +7,18 @@
 
 /* The messages that the daemon and `vipctl why` share. The %s in NAMES_FAIL is `file` of struct name_state. */
 #define NAMES_FAIL "names of VIPs do not resolve on this node any more: %s does not lead to vipd"
-#define NAMES_FAIL_FIX                                                                     \
-	"undo the last change of that file, or start the resolver that it names, such as " \
-	"systemd-resolved (docs/start/dns.md)"
+#define NAMES_FAIL_FIX                                                                          \
+	"run vipd-setup-dns. With another resolver than systemd-resolved, start that, or undo " \
+	"the last change of the file (docs/start/dns.md)"
+/* `vipctl doctor` shares these, too. The %s is the name server that does not know vipd's zones. */
+#define SOME_LOOK_UPS_FAIL                                                                       \
+	"some look-ups of VIPs' names fail: /etc/resolv.conf has `options rotate`, and its server " \
+	"%s does not know these names"
+#define SOME_LOOK_UPS_FIX "remove `rotate` or that server from /etc/resolv.conf"
+#define SOME_PROGRAMS_FAIL                                                                       \
+	"programs with their own resolver, such as static Go, musl and gRPC, do not find the names " \
+	"of VIPs: the server %s of /etc/resolv.conf does not know them"
+#define SOME_PROGRAMS_FIX "run vipd-setup-dns, so that /etc/resolv.conf leads to systemd-resolved"
 #define HOSTS_ENTRY_FIX "remove the name from that line"
 
 /* A name in /etc/hosts that is in one of vipd's zones. */
@@ -23,6 +32,15 @@ struct hosts_entry {
 struct name_state {
 	bool have_resolved; /* A look-up has succeeded at some time since vipd started. */
 	bool fail;          /* The last few look-ups have all failed. */
+	bool works;         /* The last look-up has succeeded. */
+	bool servers_have_led_here; /* A server of /etc/resolv.conf has given vipd's address at some time. */
+	/* Names fail for only some programs or look-ups, or else the text is empty. That is a problem only with
+	 * `is_problem`: on a host that was always so, nobody has set the names up. */
+	struct {
+		char text[256];
+		const char *fix;
+		bool is_problem;
+	} partial;
 	/* The file that probably causes a failure: /etc/resolv.conf or /etc/nsswitch.conf. */
 	const char *file;
 	size_t n_entries;

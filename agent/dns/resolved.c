@@ -65,9 +65,10 @@ struct resolved {
 	 * NULL if none are. */
 	char *sending, *applied;
 	char *error;
-	nsec_t begun;
+	nsec_t begun, error_since;
 	/* This many checks in a row have found no systemd-resolved, or nothing to configure. */
 	unsigned int n_idle;
+	bool was_off_bus; /* In the last round, systemd-resolved ran, but was not on D-Bus. */
 	/* The first attempt to configure systemd-resolved has not ended yet. */
 	bool pending;
 };
@@ -133,6 +134,8 @@ static void end_round(struct resolved *r)
 static void fail(struct resolved *r, const char *why)
 {
 	r->pending &= !r->error;
+	if (!r->error)
+		r->error_since = r->pending ? r->begun : now_ns();
 	timer_at(r->timer, now_ns() + (r->error ? EVERY : SOON));
 	if (!r->error || strcmp(r->error, why) != 0)
 		log_warning("dns: cannot tell systemd-resolved to ask vipd: %s; trying again", why);
@@ -225,15 +228,30 @@ static int give_loopback_address(const struct node *node)
 	return x;
 }
 
-static bool is_about_to_join_bus(const struct resolved *r)
+static bool is_running(void)
 {
 	const struct sockaddr_un address = {AF_UNIX, OWN_SOCKET};
-	AUTO_CLOSE int fd = -1;
+	AUTO_CLOSE int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 
-	if (!r->pending || now_ns() - r->begun > WAIT_FOR_BUS)
-		return false;
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	return connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+}
+
+static bool is_about_to_join_bus(const struct resolved *r)
+{
+	return r->pending && now_ns() - r->begun <= WAIT_FOR_BUS && is_running();
+}
+
+/* Ends a round in which D-Bus did not lead to systemd-resolved. That is an error only if systemd-resolved runs. One that
+ * has just restarted gets another round. */
+static void miss(struct resolved *r, const char *why)
+{
+	bool is_off_bus = r->config->dns_listen.n && is_running();
+
+	if (is_off_bus && (r->pending || r->was_off_bus))
+		fail(r, why);
+	else
+		end_round(r);
+	r->was_off_bus = is_off_bus;
 }
 
 static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
@@ -250,13 +268,18 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 	r->link = (int)if_nametoindex(r->config->device);
 	r->server = listen->n ? listen->list[0] : (struct endpoint){0};
 	if (sd_bus_message_get_error(answer) || !r->link || (!listen->n && !r->applied)) {
-		if (!sd_bus_message_is_method_error(answer, SD_BUS_ERROR_NO_REPLY) &&
-			++r->n_idle == IDLE_ROUNDS)
+		bool is_slow = sd_bus_message_is_method_error(answer, SD_BUS_ERROR_NO_REPLY);
+
+		if (!is_slow && ++r->n_idle == IDLE_ROUNDS)
 			(void)set_link_address(r->config, false);
-		end_round(r);
+		if (!is_slow && r->link && sd_bus_message_get_error(answer))
+			miss(r, "it is not on D-Bus");
+		else
+			end_round(r);
 		return 0;
 	}
 	r->n_idle = 0;
+	r->was_off_bus = false;
 	x = give_loopback_address(r->node);
 	if (x >= 0)
 		x = set_link_address(r->config, true);
@@ -302,9 +325,8 @@ static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 	if (x >= 0)
 		x = sd_bus_message_new_method_call(
 			r->bus, &m, SERVICE, OBJECT, "org.freedesktop.DBus.Peer", "Ping");
-	/* A failure here is not logged, because many hosts have no D-Bus. */
 	if (send_call(r, m, x, on_pong) < 0)
-		end_round(r);
+		miss(r, "D-Bus does not run; start dbus.service first");
 	return 0;
 }
 
@@ -313,6 +335,11 @@ static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)
 const char *resolved_error(const struct resolved *r)
 {
 	return r ? r->error : NULL;
+}
+
+bool resolved_keeps_failing(const struct resolved *r)
+{
+	return r && r->error && now_ns() - r->error_since >= WAIT_FOR_BUS;
 }
 
 bool resolved_is_pending(const struct resolved *r)

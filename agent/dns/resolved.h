@@ -9,6 +9,11 @@
 #include "agent/base/node.h"
 #include "agent/config.h"
 
+/* The daemon and vipctl share these messages. */
+#define RESOLVED_FAILS \
+	"systemd-resolved runs, but vipd cannot register with it, so it does not know the names of VIPs"
+#define RESOLVED_FAILS_FIX "systemctl restart systemd-resolved"
+
 struct resolved;
 
 /* Sends the settings to systemd-resolved, and again whenever that restarts, or the interface or `dns_listen` changes.
@@ -19,5 +24,7 @@ struct resolved *resolved_new(sd_event *loop, const struct config *config, const
 struct resolved *resolved_free(struct resolved *r); /* takes NULL; returns NULL */
 /* Returns why systemd-resolved lacks the settings, or NULL if it has them or does not run. `r` may be NULL. */
 const char *resolved_error(const struct resolved *r);
+/* Returns whether that error has lasted for longer than a restart of systemd-resolved takes. `r` may be NULL. */
+bool resolved_keeps_failing(const struct resolved *r);
 /* Returns whether the first attempt to send the settings is still under way. `r` may be NULL. */
 bool resolved_is_pending(const struct resolved *r);

@@ -4,6 +4,7 @@
 vipd and vipctl share an /etc that belongs to the test."""
 import json
 import subprocess
+import time
 
 import pytest
 from overlay import wait_until
@@ -25,10 +26,17 @@ while True:
     vipd.sendto(query, ("127.0.0.61", 53))
     s.sendto(vipd.recv(512), client)
 """
+# The provider's server, which knows no name.
+PROVIDER = "nameserver 127.0.0.8\n"
+DNSMASQ = ["dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--user=root", "--no-resolv",
+           "--no-hosts", "--bind-interfaces", "--listen-address=127.0.0.8", "--local=/#/", "--log-queries",
+           "--log-facility=-"]
+# This line stands in for libnss-resolve: glibc finds vipd's name without /etc/resolv.conf.
+FOR_GLIBC = "127.0.0.61 ns.l4lb.thisdcos.directory. ns.l4lb.thisdcos.directory\n"
 
 
 class Host:
-    def __init__(self, overlay, resolv_conf):
+    def __init__(self, overlay, resolv_conf, hosts=""):
         [self.node] = overlay.nodes
         self.etc = overlay.dir / "etc"
         self.etc.mkdir()
@@ -36,6 +44,7 @@ class Host:
         self.network = ["nsenter", f"--net=/run/netns/{self.node.netns}"]
         self.replace("nsswitch.conf", "hosts: files dns\n")
         self.replace("resolv.conf", resolv_conf)
+        self.replace("hosts", hosts)
         overlay.vip = "/web:80"
         overlay.write_document()
         self.node.start(before=self.inside)
@@ -129,3 +138,45 @@ def test_where_names_never_resolved_there_is_only_a_note(overlay):
     assert host.remarks() == ["note"]
     host.replace("hosts", f"10.0.0.99 {NAME}\n")
     assert host.remarks() == ["note"] and not host.problems()
+
+
+@pytest.fixture
+def provider(overlay):
+    """Returns a function that counts the queries that the provider's server has got."""
+    with open(overlay.dir / "provider.log", "w") as log:
+        process = subprocess.Popen(["nsenter", f"--net=/run/netns/{overlay.nodes[0].netns}", *DNSMASQ], stderr=log)
+    wait_until(lambda: "started" in (overlay.dir / "provider.log").read_text(), "the provider's server runs")
+    yield lambda: (overlay.dir / "provider.log").read_text().count("query[")
+    process.kill()
+    process.wait()
+
+
+def test_the_servers_begin_to_rotate(overlay, provider):
+    host = Host(overlay, VIPD)
+    host.replace("resolv.conf", VIPD + PROVIDER)
+    assert "It is only a reserve" in host.doctor() and host.why()["ok"] and not host.problems()
+    host.replace("resolv.conf", VIPD + PROVIDER + "options rotate\n")
+    assert all("its server 127.0.0.8 does not know" in host.doctor() for _ in range(4))
+    [problem] = wait_until(lambda: [p for p in host.problems() if "some look-ups" in p], "vipd warns", 30)
+    assert {host.why()["problem"] for _ in range(4)} == {problem}
+    host.replace("resolv.conf", VIPD + PROVIDER)
+    wait_until(lambda: not host.problems(), "the warning ends")
+
+
+def test_a_change_breaks_the_names_for_all_but_glibc(overlay, provider):
+    host = Host(overlay, VIPD, FOR_GLIBC)
+    wait_until(lambda: host.node.get("/v1/doctor")["names"]["servers_have_led_here"], "vipd has asked the server itself")
+    host.replace("resolv.conf", PROVIDER)
+    [problem] = wait_until(host.problems, "vipd warns", 30)
+    assert "programs with their own resolver" in problem and "127.0.0.8" in problem
+    host.replace("resolv.conf", VIPD)
+    wait_until(lambda: not host.problems(), "the warning ends")
+
+
+@pytest.mark.long
+def test_where_only_glibc_ever_found_the_names_the_provider_is_asked_once(overlay, provider):
+    host = Host(overlay, PROVIDER, FOR_GLIBC)
+    wait_until(lambda: "partial" in host.node.get("/v1/doctor")["names"], "vipd has asked the server")
+    asked = provider()
+    time.sleep(30)
+    assert provider() == asked and not host.problems()

@@ -242,7 +242,7 @@ def test_systemd_resolved_asks_it_and_resolves_other_names_as_before(machine):
     machine.run("resolvectl revert vipd0; systemctl restart systemd-resolved")
     wait_until(resolves, "a new systemd-resolved is told, too", PATIENCE, 0.5)
     assert resolves_others(machine)
-    assert "libnss-resolve" in machine.run("vipctl doctor", check=False).stdout
+    assert "run vipd-setup-dns" in machine.run("vipctl doctor", check=False).stdout
 
 
 def test_containers_resolve_all_names_through_systemd_resolved(machine):

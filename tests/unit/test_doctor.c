@@ -768,6 +768,54 @@ static void test_names_are_not_delegated_by_network_manager(void **state)
 		"/127.0.0.61#53' > /etc/NetworkManager/dnsmasq.d/vipd.conf");
 }
 
+static void set_servers(struct world *w, const char *conf, enum name_reply first, enum name_reply second)
+{
+	set_text(w, FACT_RESOLV_CONF, conf);
+	w->f.name.servers = name_servers_parse(conf);
+	w->f.name.servers.replies[0] = first;
+	w->f.name.servers.replies[1] = second;
+}
+
+static void test_only_glibc_finds_names(void **state)
+{
+	set_servers(*state, "nameserver 10.0.0.9\n", REPLY_DENIAL, REPLY_NONE);
+	expect(*state, "names", SEVERITY_WARNING, "the server 10.0.0.9 of", "run vipd-setup-dns");
+}
+
+static void test_servers_rotate(void **state)
+{
+	set_servers(*state, "nameserver 127.0.0.1\nnameserver 10.0.0.9\noptions ndots:2 rotate\n",
+		REPLY_ADDRESS, REPLY_DENIAL);
+	expect(*state, "names", SEVERITY_WARNING, "its server 10.0.0.9", "remove `rotate`");
+}
+
+static void test_servers_are_in_the_wrong_order(void **state)
+{
+	struct world *w = *state;
+
+	set_servers(w, "nameserver 10.0.0.9\nnameserver 127.0.0.1\n", REPLY_DENIAL, REPLY_ADDRESS);
+	w->f.name.by_system = NAME_UNKNOWN;
+	expect(w, "names", SEVERITY_WARNING, "10.0.0.9 first", "make 127.0.0.1 the first");
+}
+
+static void test_a_reserve_does_not_know_names(void **state)
+{
+	set_servers(*state, "nameserver 127.0.0.1\nnameserver 10.0.0.9\n# options rotate\n",
+		REPLY_ADDRESS, REPLY_DENIAL);
+	expect(*state, "names", SEVERITY_NOTE, "10.0.0.9", "remove that server");
+}
+
+static void test_resolved_is_not_on_the_bus(void **state)
+{
+	struct world *w = *state;
+	AUTO_JSON json_object *error = json_object_new_string("it is not on D-Bus");
+
+	set_servers(w, "nameserver 127.0.0.53\n", REPLY_DENIAL, REPLY_NONE);
+	w->f.name.by_system = NAME_UNKNOWN;
+	w->f.resolved_error = error;
+	expect(w, "names", SEVERITY_WARNING, "do not resolve", "systemctl restart systemd-resolved");
+}
+
 static void test_vipd_is_asked_for_all_names(void **state)
 {
 	struct world *w = *state;
@@ -941,6 +989,11 @@ int main(void)
 		T(test_names_are_not_delegated),
 		T(test_names_are_not_delegated_by_dnsmasq),
 		T(test_names_are_not_delegated_by_network_manager),
+		T(test_only_glibc_finds_names),
+		T(test_servers_rotate),
+		T(test_servers_are_in_the_wrong_order),
+		T(test_a_reserve_does_not_know_names),
+		T(test_resolved_is_not_on_the_bus),
 		T(test_vipd_is_asked_for_all_names),
 		T(test_the_resolver_has_only_vipd),
 		T(test_resolv_conf_has_only_vipd),

@@ -31,12 +31,22 @@ static void find_names(const struct daemon *d, struct problems *to)
 		return;
 	if (s->fail)
 		problem_add(to, s->file, NAMES_FAIL, s->file)->fix = NAMES_FAIL_FIX;
+	if (s->partial.is_problem)
+		problem_add(to, "/etc/resolv.conf", "%s", s->partial.text)->fix = s->partial.fix;
 	for (size_t i = 0; i < s->n_entries; i++)
 		if (s->entries[i].is_wrong) {
 			problem_add(to, "/etc/hosts", "%s", s->entries[i].text)->fix =
 				HOSTS_ENTRY_FIX;
 			break;
 		}
+}
+
+/* If names resolve all the same, the host has another resolver, or systemd-resolved still has vipd's settings. */
+static void find_unregistered(const struct daemon *d, struct problems *to)
+{
+	if (resolved_keeps_failing(d->resolved) && !name_check_update(d->name_check)->works)
+		problem_add(to, NULL, RESOLVED_FAILS)->evidence =
+			problem_copy(to, resolved_error(d->resolved));
 }
 
 static void find_config(const struct daemon *d, struct problems *to)
@@ -116,6 +126,8 @@ const struct problem_kind kinds_of_node[] = {
 		"bind-dynamic), or give vipd another address (dns_listen in vipd.conf)"},
 	{"name-fails", "names", SEVERITY_WARNING, PROBLEM_TOLD, find_names,
 		"programs do not get the addresses of VIPs", "run vipctl doctor there"},
+	{"resolved-fails", "names", SEVERITY_WARNING, PROBLEM_TOLD, find_unregistered,
+		"vipd cannot register with systemd-resolved", RESOLVED_FAILS_FIX},
 	{"config-refused", "settings", SEVERITY_WARNING, PROBLEM_TOLD, find_config,
 		"the configuration has a mistake",
 		"vipd --check-config names it; correct it, then: systemctl reload vipd"},

@@ -83,8 +83,18 @@ static json_object *names_view(const struct daemon *d)
 			put_string(wrong, s->entries[i].name, s->entries[i].text);
 	json_object_object_add(o, "wrong_hosts", wrong);
 	put_bool(o, "have_resolved", s->have_resolved);
+	put_bool(o, "servers_have_led_here", s->servers_have_led_here);
 	put_bool(o, "fail", s->fail);
+	put_bool(o, "unregistered", resolved_keeps_failing(d->resolved) && !s->works);
 	put_string(o, "file", s->file);
+	if (*s->partial.text) {
+		json_object *partial = json_object_new_object();
+
+		put_string(partial, "text", s->partial.text);
+		put_string(partial, "fix", s->partial.fix);
+		put_bool(partial, "is_problem", s->partial.is_problem);
+		json_object_object_add(o, "partial", partial);
+	}
 	if (stat("/proc/self/ns/net", &st) == 0)
 		put_int(o, "namespace", st.st_ino);
 	return o;

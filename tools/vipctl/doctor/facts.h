@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #include "agent/base/util.h"
+#include "agent/dns/name_servers.h"
 #include "agent/inspect/findings.h"
 #include "ipvs/fib.h"
 #include "tools/vipctl/doctor/containers.h"
@@ -40,6 +41,7 @@ enum fact {
 	FACT_RESOLVED,    /* what `resolvectl dns` prints, if systemd-resolved runs */
 	FACT_UPLINKS,     /* the resolv.conf of the servers that systemd-resolved asks for all names */
 	FACT_BINDS,       /* the lines in the files of dnsmasq and Consul that say where they listen */
+	FACT_LEASES,      /* the lines with name servers in the leases of dhclient, if it runs */
 	FACT_DCOS_DNS,    /* the settings of dcos-net's name server */
 	FACT_PID_STATUS,  /* /proc/PID/status of vipd */
 	FACT_PID_LIMITS,  /* /proc/PID/limits of vipd */
@@ -84,6 +86,7 @@ struct name_facts {
 	char *got;     /* NAME_WRONG */
 	char *server;  /* "127.0.0.61" or "127.0.0.61:5353", where vipd serves; NULL: nowhere */
 	enum name_answer direct, by_system;
+	struct name_servers servers; /* Those of /etc/resolv.conf were asked one by one. */
 };
 
 struct key_file {
@@ -192,7 +195,10 @@ void check_mtu(const struct facts *f, struct findings *out);
 void check_ways(const struct facts *f, struct findings *out);
 void check_firewall(const struct facts *f, struct findings *out);
 void check_overlap(const struct facts *f, struct findings *out);
+/* check_names.c */
 void check_dns(const struct facts *f, struct findings *out);
+/* Returns whether each look-up of each program finds the name. */
+bool name_works_for_all(const struct name_facts *n);
 /* check_containers.c; a part of check_dns() */
 void check_container_names(const struct facts *f, struct findings *out);
 /* check_dcos.c; a part of check_dns() */

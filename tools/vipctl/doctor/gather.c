@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <glob.h>
 #include <ifaddrs.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -460,10 +461,21 @@ static void ask_resolvers(struct facts *f)
 		"/etc/systemd/system/consul.service", "/etc/systemd/system/consul.service.d", NULL};
 
 	(void)program_run(grep[0], grep, &f->texts[FACT_BINDS], NULL);
-	/* Asking would start one that is off. */
-	if (access("/run/systemd/resolve/io.systemd.Resolve", F_OK) == 0 &&
+	/* Asking would start one that is off, and would wait for one that is not on D-Bus. */
+	if (!f->resolved_error && access("/run/systemd/resolve/io.systemd.Resolve", F_OK) == 0 &&
 		program_run(argv[0], argv, &f->texts[FACT_RESOLVED], NULL) != 0)
 		free(STEAL(f->texts[FACT_RESOLVED]));
+}
+
+static void read_leases(struct facts *f)
+{
+	const char *const grep[] = {"grep", "-rhs", "--include=dhclient*.leases", "name-servers",
+		"/var/lib/dhcp", NULL};
+	glob_t pid_files;
+
+	if (glob("/run/dhclient*.pid", 0, NULL, &pid_files) == 0)
+		(void)program_run(grep[0], grep, &f->texts[FACT_LEASES], NULL);
+	globfree(&pid_files);
 }
 
 /* The first named VIP of this family that works here. */
@@ -516,6 +528,7 @@ void facts_gather(struct facts *f, const char *socket)
 	if (f->status)
 		host_firewall_read(&f->firewall, get_text(get(f->status, "node"), "address", ""));
 	ask_resolvers(f);
+	read_leases(f);
 	ask_name(f);
 	containers_read(f, &f->containers);
 }

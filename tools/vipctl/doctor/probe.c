@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "agent/base/sockaddr.h"
+#include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "gossip/gossip.h"
 #include "ipvs/netns.h"
@@ -249,28 +250,31 @@ static ns_type record_type(const struct name_facts *name)
 	return strchr(name->address, ':') ? ns_t_aaaa : ns_t_a;
 }
 
-/* Reads the first record of that type. */
-static enum name_answer judge_reply(const uint8_t *reply, int n, struct name_facts *name)
+static enum name_reply read_reply(
+	const uint8_t *message, size_t n, const struct name_facts *name, char got[static IP_ADDR_STRLEN])
 {
-	const uint8_t family = record_type(name) == ns_t_a ? AF_INET : AF_INET6;
-	char text[INET6_ADDRSTRLEN];
-	ns_msg message;
-	ns_rr rr;
+	struct ip_addr a;
+	enum name_reply reply =
+		name_reply_parse(message, n, record_type(name) == ns_t_a ? AF_INET : AF_INET6, &a);
 
-	if (ns_initparse(reply, n, &message) < 0)
-		return NAME_REFUSED;
-	for (int i = 0; i < ns_msg_count(message, ns_s_an); i++) {
-		if (ns_parserr(&message, ns_s_an, i, &rr) < 0 || ns_rr_type(rr) != record_type(name) ||
-			ns_rr_rdlen(rr) != ip_addr_len(family))
-			continue;
-		inet_ntop(family, ns_rr_rdata(rr), text, sizeof(text));
-		if (strcmp(text, name->address) == 0)
-			return NAME_RIGHT;
-		free(name->got);
-		name->got = xasprintf("%s", text);
-		return NAME_WRONG;
-	}
-	return NAME_UNKNOWN;
+	*got = '\0';
+	if (reply == REPLY_ADDRESS)
+		ip_addr_format(&a, got);
+	return reply;
+}
+
+static enum name_answer judge_reply(const uint8_t *message, int n, struct name_facts *name)
+{
+	char got[IP_ADDR_STRLEN];
+	enum name_reply reply = read_reply(message, (size_t)n, name, got);
+
+	if (reply != REPLY_ADDRESS)
+		return reply == REPLY_DENIAL ? NAME_UNKNOWN : NAME_REFUSED;
+	if (strcmp(got, name->address) == 0)
+		return NAME_RIGHT;
+	free(name->got);
+	name->got = xstrdup(got);
+	return NAME_WRONG;
 }
 
 static enum name_answer query(struct __res_state *resolver, struct name_facts *name)
@@ -350,6 +354,19 @@ bool probe_is_elsewhere(json_object *names)
 	       (int64_t)st.st_ino != get_int(names, "namespace");
 }
 
+static void ask_each_server(struct name_facts *name)
+{
+	AUTO_FREE char *text = file_content(_PATH_RESCONF);
+	struct server_question list[NAME_SERVERS_MAX];
+	enum server_answer answers[NAME_SERVERS_MAX];
+	struct name_servers *s = &name->servers;
+
+	*s = name_servers_parse(text);
+	for (size_t i = 0; i < s->n; i++)
+		list[i] = (struct server_question){s->addresses[i], 0, &answers[i], &s->replies[i]};
+	probe_servers(name, list, s->n);
+}
+
 void probe_name(struct name_facts *name)
 {
 	struct __res_state resolver = {0};
@@ -370,32 +387,28 @@ void probe_name(struct name_facts *name)
 	if (name->by_system != NAME_SILENT &&
 		(answer = probe_as_program(name, 2 * PATIENCE_MS)) != NAME_SILENT)
 		name->by_system = answer;
+	if (name->by_system != NAME_SILENT)
+		ask_each_server(name);
 }
 
 static int connect_server(void *userdata)
 {
-	struct sockaddr_storage to;
-	socklen_t n = sockaddr_make(userdata, DNS_PORT, &to);
-	int fd = socket(to.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-
-	if (fd >= 0 && connect(fd, (struct sockaddr *)&to, n) < 0) {
-		close(fd);
-		return -1;
-	}
-	return fd;
+	return name_server_connect(userdata);
 }
 
-static enum server_answer hear_server(int fd, const struct name_facts *name)
+static void hear_server(int fd, const struct name_facts *name, const struct server_question *q)
 {
-	struct name_facts copy = {.address = name->address};
-	uint8_t reply[NS_PACKETSZ];
-	ssize_t n = recv(fd, reply, sizeof(reply), 0);
-	bool right = n > 0 && judge_reply(reply, (int)n, &copy) == NAME_RIGHT;
+	uint8_t message[NS_PACKETSZ];
+	char got[IP_ADDR_STRLEN] = "";
+	ssize_t n = recv(fd, message, sizeof(message), 0);
+	enum name_reply reply = n < 0 ? REPLY_FAILURE : read_reply(message, (size_t)n, name, got);
 
-	free(copy.got);
 	if (n < 0)
-		return SERVER_CLOSED;
-	return right ? SERVER_RIGHT : SERVER_IGNORANT;
+		*q->answer = SERVER_CLOSED;
+	else
+		*q->answer = strcmp(got, name->address) == 0 ? SERVER_RIGHT : SERVER_IGNORANT;
+	if (q->reply)
+		*q->reply = reply;
 }
 
 /* Until all have answered, or the time is over. Their sockets are closed. */
@@ -413,7 +426,7 @@ static void hear_servers(const struct name_facts *name, const struct server_ques
 			return;
 		for (size_t i = 0; i < n; i++)
 			if (fds[i].fd >= 0 && fds[i].revents) {
-				*list[i].answer = hear_server(fds[i].fd, name);
+				hear_server(fds[i].fd, name, &list[i]);
 				close(fds[i].fd);
 				fds[i].fd = -1;
 			}

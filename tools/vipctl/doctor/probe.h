@@ -10,7 +10,7 @@
 void probe_dial(struct peer *peers, size_t n);
 /* Asks each for its /health, for the Date of the answer above all. */
 void probe_masters(struct master *masters, size_t n);
-/* Asks for the name's address, vipd's own server and this machine's resolver. */
+/* Asks for the name's address: vipd's own server, this machine's resolver, and each server of /etc/resolv.conf. */
 void probe_name(struct name_facts *name);
 /* Looks the name up by all that nsswitch.conf lists, such as /etc/hosts. NAME_SILENT: no answer in time. */
 enum name_answer probe_as_program(struct name_facts *name, int wait_ms);
@@ -21,6 +21,7 @@ struct server_question {
 	struct ip_addr server;
 	int pid; /* from whose network namespace it is asked; 0: from this one */
 	enum server_answer *answer;
+	enum name_reply *reply; /* This may be NULL. It tells a denial from a refusal. */
 };
 
 /* Asks all at once for the same name. */

@@ -221,7 +221,7 @@ bool outcome_find(
 	out->check = "link";
 	check_link(&f, out);
 	out->check = "names";
-	if (f.name.by_system == NAME_RIGHT)
+	if (name_works_for_all(&f.name))
 		findings_add(out, SEVERITY_OK, NULL, NULL, "names that end with .%s resolve",
 			config->services_zone);
 	if (config->ingress_public)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/base/dcos.h"
 #include "agent/dns/name_check.h"
+#include "agent/dns/resolved.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/probe.h"
 #include "tools/vipctl/why/trials.h"
@@ -38,6 +39,7 @@ void why_try_name(
 	const char *object = get_text(o, "object", "");
 	AUTO_FREE char *name = xstrndup(object, strcspn(object, ":"));
 	const char *line = get_text(get(names, "wrong_hosts"), name, NULL);
+	json_object *partial = get(names, "partial");
 	enum name_answer answer = NAME_NOT_ASKED;
 	bool fails = get_bool(names, "fail"), have_resolved = get_bool(names, "have_resolved");
 	enum severity severity = have_resolved ? SEVERITY_ERROR : SEVERITY_NOTE;
@@ -56,6 +58,11 @@ void why_try_name(
 		findings_add(found, severity, NULL,
 			dcos_is_here() ? DCOS_ADDRESS_FIX : "check /etc/hosts and /etc/resolv.conf",
 			"this node's resolver gives %s the wrong address %s", name, tried->got);
+	else if (get_bool(names, "unregistered") && answer != NAME_RIGHT)
+		findings_add(found, SEVERITY_ERROR, NULL, RESOLVED_FAILS_FIX, RESOLVED_FAILS);
+	else if (partial)
+		findings_add(found, get_bool(partial, "is_problem") ? SEVERITY_ERROR : SEVERITY_NOTE,
+			NULL, get_text(partial, "fix", NULL), "%s", get_text(partial, "text", ""));
 	else if (fails && have_resolved)
 		findings_add(found, severity, NULL, NAMES_FAIL_FIX, NAMES_FAIL,
 			get_text(names, "file", "?"));
