@@ -43,8 +43,8 @@ class DnsProvider:
             "dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--user=root", "--no-resolv",
             "--no-hosts", "--bind-interfaces", "--interface=br0", "--local=/#/", f"--log-facility={self.log}",
             f"--host-record={MIRROR},printer.office.local,nas,{self.first}",
-            f"--dhcp-range={self.subnet}.100,{self.subnet}.150,20m", "--dhcp-authoritative", "--leasefile-ro", "--no-ping",
-            f"--dhcp-option=option:T1,{self.renewal}", f"--dhcp-option=option:dns-server,{server}",
+            f"--dhcp-range={self.subnet}.100,{self.subnet}.150,20m", "--dhcp-authoritative", "--leasefile-ro",
+            "--no-ping", f"--dhcp-option=option:T1,{self.renewal}", f"--dhcp-option=option:dns-server,{server}",
             f"--dhcp-option=option:domain-search,{domain}")
 
     def count_leases(self):
