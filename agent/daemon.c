@@ -744,7 +744,7 @@ static int start(struct life *l)
 	facts_listen(d->facts, on_document, d);
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
 	d->dcos_names = dcos_names_new(l->loop);
-	d->name_check = name_check_new(l->loop, d->config, d->dns);
+	d->name_check = name_check_new(l->loop, d->config, d->dns, d->resolved);
 	open_http(d, l->loop);
 	clocks_init(&l->clocks, l->loop, d->cluster, d->facts);
 	d->timeline = timeline_new(d);

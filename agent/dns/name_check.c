@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
- * Checks that the host's resolver forwards the names of VIPs to vipd. After the start, and when one of the
- * resolver's files changes, the check looks up ns.ZONE until the answer is vipd's address. It then repeats the
- * look-up now and then, because a resolver can stop without a change of any file.
+ * Checks that the host's resolver forwards the names of VIPs to vipd. After the start, when one of the resolver's files
+ * changes, and when vipd registers with systemd-resolved, the check looks up ns.ZONE until the answer is vipd's address.
+ * It then repeats the look-up now and then, because a resolver can stop without a change of any file.
  *
  * The name ns.ZONE always exists, and tells a foreign DNS server nothing about the services. The resolver's files
  * are found by their paths each time, because programs replace them and the symlinks that lead to them.
@@ -38,12 +38,15 @@ struct name_check {
 	struct name_state state;
 	const struct config *config;
 	const struct dns *dns;
+	const struct resolved *resolved;
+	unsigned int
+		n_registrations; /* The check has seen this many of resolved_n_registrations(). */
 	struct resolver *resolver;
 	struct server_check servers;
 	char *name;
 	struct stat hosts, seen[ARRAY_SIZE(files)];
 	bool is_asking;
-	bool has_new_files; /* One of `files` has changed since the last successful look-up. */
+	bool is_changed; /* The resolver has changed since the last successful look-up. */
 	/* The next look-up starts at this time. UINT64_MAX means that none is scheduled. */
 	nsec_t due;
 	unsigned int n_failures; /* This many look-ups have failed in a row. */
@@ -158,9 +161,9 @@ static void look_up(void *userdata)
 	resolver_forget(c->resolver, c->name);
 	for (size_t i = 0; i < listen->n; i++)
 		if (ip_addr_equal(&got, &listen->list[i].address)) {
-			if (!c->state.works || c->has_new_files)
+			if (!c->state.works || c->is_changed)
 				begin_to_work(c);
-			c->has_new_files = false;
+			c->is_changed = false;
 			c->state.have_resolved = c->state.works = true;
 			c->state.file = files[0];
 			c->n_failures = 0;
@@ -170,6 +173,27 @@ static void look_up(void *userdata)
 	c->state.works = false;
 	c->n_failures++;
 	c->due = MIN(c->due, now_ns() + (NSEC_PER_SEC << MIN(c->n_failures, doublings)));
+}
+
+/* The link counts, too, because dhclient may have overwritten its target. */
+static bool asks_resolved(void)
+{
+	AUTO_FREE char *text = file_content(files[0]), *path = realpath(files[0], NULL);
+
+	return strstr(str_or(text, ""), "nameserver 127.0.0.53") ||
+	       str_ends_with(str_or(path, ""), "/stub-resolv.conf");
+}
+
+/* Has all tested again at once, because the host's resolver has changed. */
+static void note_change(struct name_check *c)
+{
+	c->due = 0;
+	c->is_changed = true;
+	if (c->servers.has_led_here)
+		server_check_soon(&c->servers);
+	/* A newly configured resolver may need a moment, so retry with short pauses again. */
+	if (!c->state.have_resolved)
+		c->n_failures = 0;
 }
 
 const struct name_state *name_check_update(struct name_check *c)
@@ -185,14 +209,12 @@ const struct name_state *name_check_update(struct name_check *c)
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		if (has_changed(files[i], &c->seen[i])) {
 			s->file = c->n_failures ? s->file : files[i];
-			c->due = 0;
-			c->has_new_files = true;
-			if (c->servers.has_led_here)
-				server_check_soon(&c->servers);
-			/* A newly configured resolver may need a moment, so retry with short pauses again. */
-			if (!s->have_resolved)
-				c->n_failures = 0;
+			note_change(c);
 		}
+	if (c->n_registrations != resolved_n_registrations(c->resolved)) {
+		c->n_registrations = resolved_n_registrations(c->resolved);
+		note_change(c);
+	}
 	if (has_names && c->resolver && !c->is_asking && now_ns() >= c->due) {
 		c->due = UINT64_MAX;
 		look_up(c);
@@ -201,19 +223,21 @@ const struct name_state *name_check_update(struct name_check *c)
 		server_check_update(&c->servers, c->name, &c->config->dns_listen);
 	else
 		c->servers.n_denials = 0;
+	s->is_unregistered = !s->works && resolved_keeps_failing(c->resolved) && asks_resolved();
 	s->servers_have_led_here = c->servers.has_led_here;
 	describe_partial(c);
 	s->fail = has_names && c->n_failures >= FAILURES_MIN && !*s->partial.text;
 	return s;
 }
 
-struct name_check *name_check_new(
-	sd_event *loop, const struct config *config, const struct dns *dns)
+struct name_check *name_check_new(sd_event *loop, const struct config *config,
+	const struct dns *dns, const struct resolved *resolved)
 {
 	struct name_check *c = xcalloc(1, sizeof(*c));
 
 	c->config = config;
 	c->dns = dns;
+	c->resolved = resolved;
 	c->servers = SERVER_CHECK_INIT;
 	c->name = xasprintf("ns.%s.",
 		config->source_kind == SOURCE_NONE ? config->services_zone : NAMES_SUFFIX);

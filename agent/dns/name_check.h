@@ -4,6 +4,7 @@
 #include <systemd/sd-event.h>
 
 #include "agent/dns/dns.h"
+#include "agent/dns/resolved.h"
 
 /* The messages that the daemon and `vipctl why` share. The %s in NAMES_FAIL is `file` of struct name_state. */
 #define NAMES_FAIL "names of VIPs do not resolve on this node any more: %s does not lead to vipd"
@@ -11,12 +12,14 @@
 	"run vipd-setup-dns. With another resolver than systemd-resolved, start that, or undo " \
 	"the last change of the file (docs/start/dns.md)"
 /* `vipctl doctor` shares these, too. The %s is the name server that does not know vipd's zones. */
-#define SOME_LOOK_UPS_FAIL                                                                       \
-	"some look-ups of VIPs' names fail: /etc/resolv.conf has `options rotate`, and its server " \
+#define SOME_LOOK_UPS_FAIL                                                                   \
+	"some look-ups of VIPs' names fail: /etc/resolv.conf has `options rotate`, and its " \
+	"server "                                                                            \
 	"%s does not know these names"
 #define SOME_LOOK_UPS_FIX "remove `rotate` or that server from /etc/resolv.conf"
-#define SOME_PROGRAMS_FAIL                                                                       \
-	"programs with their own resolver, such as static Go, musl and gRPC, do not find the names " \
+#define SOME_PROGRAMS_FAIL                                                                     \
+	"programs with their own resolver, such as static Go, musl and gRPC, do not find the " \
+	"names "                                                                               \
 	"of VIPs: the server %s of /etc/resolv.conf does not know them"
 #define SOME_PROGRAMS_FIX "run vipd-setup-dns, so that /etc/resolv.conf leads to systemd-resolved"
 #define HOSTS_ENTRY_FIX "remove the name from that line"
@@ -33,6 +36,8 @@ struct name_state {
 	bool have_resolved; /* A look-up has succeeded at some time since vipd started. */
 	bool fail;          /* The last few look-ups have all failed. */
 	bool works;         /* The last look-up has succeeded. */
+	/* Programs ask a systemd-resolved with which vipd cannot register, and names do not resolve in another way. */
+	bool is_unregistered;
 	bool servers_have_led_here; /* A server of /etc/resolv.conf has given vipd's address at some time. */
 	/* Names fail for only some programs or look-ups, or else the text is empty. That is a problem only with
 	 * `is_problem`: on a host that was always so, nobody has set the names up. */
@@ -47,9 +52,9 @@ struct name_state {
 	struct hosts_entry *entries;
 };
 
-/* `config` and `dns` must outlive the result. */
-struct name_check *name_check_new(
-	sd_event *loop, const struct config *config, const struct dns *dns);
+/* `config`, `dns` and `resolved` must outlive the result. `resolved` may be NULL. */
+struct name_check *name_check_new(sd_event *loop, const struct config *config,
+	const struct dns *dns, const struct resolved *resolved);
 struct name_check *name_check_free(struct name_check *c); /* takes NULL; returns NULL */
 /* Notices changed files, and starts a look-up if one is due. Call it about once a second; it waits for nothing. */
 const struct name_state *name_check_update(struct name_check *c);

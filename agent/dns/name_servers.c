@@ -64,7 +64,8 @@ int name_server_connect(const struct ip_addr *server)
 	return fd;
 }
 
-enum name_reply name_reply_parse(const uint8_t *message, size_t n, uint8_t family, struct ip_addr *ret)
+enum name_reply name_reply_parse(
+	const uint8_t *message, size_t n, uint8_t family, struct ip_addr *ret)
 {
 	const ns_type type = family == AF_INET ? ns_t_a : ns_t_aaaa;
 	ns_msg m;

@@ -37,4 +37,5 @@ const struct ip_addr *name_servers_culprit(const struct name_servers *s);
 /* Returns a UDP socket that is connected to port 53 of the server and does not block, or -1. */
 int name_server_connect(const struct ip_addr *server);
 /* Reads a DNS message. With REPLY_ADDRESS, `ret` is its first address of this family. */
-enum name_reply name_reply_parse(const uint8_t *message, size_t n, uint8_t family, struct ip_addr *ret);
+enum name_reply name_reply_parse(
+	const uint8_t *message, size_t n, uint8_t family, struct ip_addr *ret);

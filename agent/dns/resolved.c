@@ -68,6 +68,7 @@ struct resolved {
 	nsec_t begun, error_since;
 	/* This many checks in a row have found no systemd-resolved, or nothing to configure. */
 	unsigned int n_idle;
+	unsigned int n_registrations;
 	bool was_off_bus; /* In the last round, systemd-resolved ran, but was not on D-Bus. */
 	/* The first attempt to configure systemd-resolved has not ended yet. */
 	bool pending;
@@ -169,6 +170,7 @@ static int on_answer(sd_bus_message *answer, void *userdata, sd_bus_error *unuse
 	}
 	if (r->step == ARRAY_SIZE(steps)) {
 		r->applied = STEAL(r->sending);
+		r->n_registrations++;
 		log_notice("dns: systemd-resolved %s for the names of VIPs",
 			r->server.address.family ? "asks vipd" : "does not ask vipd");
 		end_round(r);
@@ -340,6 +342,11 @@ const char *resolved_error(const struct resolved *r)
 bool resolved_keeps_failing(const struct resolved *r)
 {
 	return r && r->error && now_ns() - r->error_since >= WAIT_FOR_BUS;
+}
+
+unsigned int resolved_n_registrations(const struct resolved *r)
+{
+	return r ? r->n_registrations : 0;
 }
 
 bool resolved_is_pending(const struct resolved *r)

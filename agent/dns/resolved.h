@@ -10,8 +10,9 @@
 #include "agent/config.h"
 
 /* The daemon and vipctl share these messages. */
-#define RESOLVED_FAILS \
-	"systemd-resolved runs, but vipd cannot register with it, so it does not know the names of VIPs"
+#define RESOLVED_FAILS                                                                            \
+	"systemd-resolved runs, but vipd cannot register with it, so it does not know the names " \
+	"of VIPs"
 #define RESOLVED_FAILS_FIX "systemctl restart systemd-resolved"
 
 struct resolved;
@@ -26,5 +27,7 @@ struct resolved *resolved_free(struct resolved *r); /* takes NULL; returns NULL 
 const char *resolved_error(const struct resolved *r);
 /* Returns whether that error has lasted for longer than a restart of systemd-resolved takes. `r` may be NULL. */
 bool resolved_keeps_failing(const struct resolved *r);
+/* Returns how often systemd-resolved has taken the settings. `r` may be NULL. */
+unsigned int resolved_n_registrations(const struct resolved *r);
 /* Returns whether the first attempt to send the settings is still under way. `r` may be NULL. */
 bool resolved_is_pending(const struct resolved *r);

@@ -165,7 +165,7 @@ def test_the_servers_begin_to_rotate(overlay, provider):
 
 def test_a_change_breaks_the_names_for_all_but_glibc(overlay, provider):
     host = Host(overlay, VIPD, FOR_GLIBC)
-    wait_until(lambda: host.node.get("/v1/doctor")["names"]["servers_have_led_here"], "vipd has asked the server itself")
+    wait_until(lambda: host.node.get("/v1/doctor")["names"]["servers_have_led_here"], "vipd has asked the server")
     host.replace("resolv.conf", PROVIDER)
     [problem] = wait_until(host.problems, "vipd warns", 30)
     assert "programs with their own resolver" in problem and "127.0.0.8" in problem

@@ -778,8 +778,15 @@ static void set_servers(struct world *w, const char *conf, enum name_reply first
 
 static void test_only_glibc_finds_names(void **state)
 {
-	set_servers(*state, "nameserver 10.0.0.9\n", REPLY_DENIAL, REPLY_NONE);
-	expect(*state, "names", SEVERITY_WARNING, "the server 10.0.0.9 of", "run vipd-setup-dns");
+	struct world *w = *state;
+
+	set_servers(w, "nameserver 10.0.0.9\n", REPLY_DENIAL, REPLY_NONE);
+	set_text(w, FACT_HOSTS, "11.1.2.3 web.marathon.l4lb.thisdcos.directory\n");
+	w->out.check = "names";
+	check_dns(&w->f, &w->out);
+	assert_int_equal(w->out.worst, SEVERITY_OK);
+	set_text(w, FACT_HOSTS, "");
+	expect(w, "names", SEVERITY_WARNING, "the server 10.0.0.9 of", "run vipd-setup-dns");
 }
 
 static void test_servers_rotate(void **state)

@@ -20,8 +20,8 @@ int order_start(sd_event *loop, const struct config *config, const char *account
 	struct process **ret)
 {
 	const char *contact = strcmp(config->acme_contact, "-") == 0 ? "" : config->acme_contact;
-	const char *const argv[] = {ORDER_PYTHON, "-I", "-W", "ignore", "-", config->acme_directory, host,
-		account, contact, config->acme_eab_file, NULL};
+	const char *const argv[] = {ORDER_PYTHON, "-I", "-W", "ignore", "-", config->acme_directory,
+		host, account, contact, config->acme_eab_file, NULL};
 	const struct process_options options = {
 		.argv = argv, .input = order_script, .time_limit = ORDER_MAX};
 

@@ -41,10 +41,9 @@ static void find_names(const struct daemon *d, struct problems *to)
 		}
 }
 
-/* If names resolve all the same, the host has another resolver, or systemd-resolved still has vipd's settings. */
 static void find_unregistered(const struct daemon *d, struct problems *to)
 {
-	if (resolved_keeps_failing(d->resolved) && !name_check_update(d->name_check)->works)
+	if (name_check_update(d->name_check)->is_unregistered)
 		problem_add(to, NULL, RESOLVED_FAILS)->evidence =
 			problem_copy(to, resolved_error(d->resolved));
 }

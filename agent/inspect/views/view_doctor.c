@@ -85,7 +85,7 @@ static json_object *names_view(const struct daemon *d)
 	put_bool(o, "have_resolved", s->have_resolved);
 	put_bool(o, "servers_have_led_here", s->servers_have_led_here);
 	put_bool(o, "fail", s->fail);
-	put_bool(o, "unregistered", resolved_keeps_failing(d->resolved) && !s->works);
+	put_bool(o, "unregistered", s->is_unregistered);
 	put_string(o, "file", s->file);
 	if (*s->partial.text) {
 		json_object *partial = json_object_new_object();

@@ -13,8 +13,9 @@
 #define ONLY_SERVER                                                                            \
 	"their only name server: \"dns\" in Docker's daemon.json, --dns of Podman, or dns in " \
 	"the network block of a Nomad job; then create them anew" PAGE
-#define SET_UP \
-	"let dnsmasq or systemd-resolved listen on a bridge's address, and make that " ONLY_SERVER
+#define SET_UP                                                                                     \
+	"for Docker, run vipd-setup-dns --docker. Or let dnsmasq or systemd-resolved listen on a " \
+	"bridge's address, and make that " ONLY_SERVER
 
 enum cause {
 	CAUSE_NONE,
@@ -48,8 +49,8 @@ static const struct {
 		SET_UP},
 	[CAUSE_NOBODY] = {SEVERITY_WARNING,
 		"nobody answers at the name server's address, so no names resolve in",
-		"start a resolver there: listen-address for dnsmasq, DNSStubListenerExtra for "
-		"systemd-resolved" PAGE},
+		"start a resolver there: vipd-setup-dns --docker, listen-address for dnsmasq, or "
+		"DNSStubListenerExtra for systemd-resolved" PAGE},
 	[CAUSE_ONE_BRIDGE] = {SEVERITY_WARNING,
 		"the name server answers this host, but not another bridge, so no names resolve in",
 		"for dnsmasq, write listen-address in place of interface, and restart it; else let "

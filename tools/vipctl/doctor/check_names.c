@@ -26,7 +26,7 @@ static char *delegation(const struct facts *f)
 
 	if (f->is_dcos)
 		return xstrdup(DCOS_NAMES_FIX);
-	if (f->resolved_error)
+	if (f->resolved_error && strstr(conf, "nameserver 127.0.0.53"))
 		return xasprintf(RESOLVED_FAILS_FIX "; vipd cannot register with it: %s",
 			json_object_get_string(f->resolved_error));
 	if (strstr(conf, "nameserver 127.0.0.53"))
@@ -46,8 +46,9 @@ static char *delegation(const struct facts *f)
 			"/etc/dnsmasq.d/vipd.conf; systemctl restart dnsmasq. For CoreDNS, "
 			"in its Corefile: %s { forward . %s }",
 			zone, address, server, port, zone, server);
-	return xasprintf("run vipd-setup-dns, which lets systemd-resolved ask vipd. Or have the name "
-			 "servers of /etc/resolv.conf forward %s to %s (docs/start/dns.md)",
+	return xasprintf(
+		"run vipd-setup-dns, which lets systemd-resolved ask vipd. Or have the name "
+		"servers of /etc/resolv.conf forward %s to %s (docs/start/dns.md)",
 		zone, server);
 }
 
@@ -78,7 +79,8 @@ static bool is_from_dhclient(const struct facts *f)
 	struct ip_addr a;
 
 	for (char *rest = leases; rest;)
-		if (ip_addr_parse(strsep(&rest, " ,;\n"), &a) == 0 && ip_addr_equal(&a, &s.addresses[0]))
+		if (ip_addr_parse(strsep(&rest, " ,;\n"), &a) == 0 &&
+			ip_addr_equal(&a, &s.addresses[0]))
 			return true;
 	return false;
 }
@@ -107,12 +109,17 @@ static bool judge_mixed_replies(const struct facts *f, struct findings *out)
 
 	if (!culprit || (!knowing && f->name.by_system != NAME_RIGHT))
 		return false;
+	/* All programs read /etc/hosts before they ask a server. */
+	if (f->name.by_system == NAME_RIGHT &&
+		strstr(str_or(f->texts[FACT_HOSTS], ""), f->name.name))
+		return false;
 	ip_addr_format(culprit, text);
 	if (!knowing) {
 		findings_add(out, SEVERITY_WARNING, dhclient_words(f), SOME_PROGRAMS_FIX,
 			SOME_PROGRAMS_FAIL, text);
 	} else if (s->rotate) {
-		findings_add(out, SEVERITY_WARNING, NULL, SOME_LOOK_UPS_FIX, SOME_LOOK_UPS_FAIL, text);
+		findings_add(
+			out, SEVERITY_WARNING, NULL, SOME_LOOK_UPS_FIX, SOME_LOOK_UPS_FAIL, text);
 	} else {
 		fix = xasprintf("make %s the first server there", ip_addr_format(knowing, other));
 		findings_add(out, SEVERITY_WARNING, dhclient_words(f), fix,
@@ -130,10 +137,11 @@ static void judge_working(const struct name_facts *n, struct findings *out)
 
 	findings_add(out, SEVERITY_OK, NULL, NULL, "%s resolves to %s by this node's resolver",
 		n->name, n->address);
-	if (reserve)
+	if (reserve && !name_servers_culprit(&n->servers))
 		findings_add(out, SEVERITY_NOTE, NULL,
 			"if you run such programs, remove that server from /etc/resolv.conf",
-			"the server %s of /etc/resolv.conf does not know the names of VIPs. It is only a "
+			"the server %s of /etc/resolv.conf does not know the names of VIPs. It is "
+			"only a "
 			"reserve, but programs with musl ask all servers at once",
 			ip_addr_format(reserve, text));
 }
@@ -180,7 +188,8 @@ static void explain_listed(const struct facts *f, struct findings *out)
 
 	if (culprit && !f->name.servers.rotate && (dhclient || f->name.by_system != NAME_RIGHT))
 		findings_add(out, SEVERITY_WARNING, dhclient,
-			dhclient ? "run vipd-setup-dns, which gives dhclient a hook against that" : NULL,
+			dhclient ? "run vipd-setup-dns, which gives dhclient a hook against that"
+				 : NULL,
 			"the server %s of /etc/resolv.conf does not know %s",
 			ip_addr_format(culprit, text), f->name.name);
 }
@@ -211,7 +220,8 @@ static void judge_servers(const struct facts *f, struct findings *out)
 			"no other names resolve: systemd-resolved has only vipd to ask");
 	else if (f->name.server && has_server(conf, "") && !has_server(conf, f->name.server))
 		findings_add(out, SEVERITY_WARNING, "vipd forwards nothing",
-			"put this host's servers back, and let a resolver ask vipd (docs/start/dns.md)",
+			"put this host's servers back, and let a resolver ask vipd "
+			"(docs/start/dns.md)",
 			"no other names resolve: /etc/resolv.conf names only vipd");
 }
 
@@ -253,7 +263,8 @@ static void judge_binds(const struct facts *f, struct findings *out)
 	if (strstr(lines, "\nbind-") && !strstr(lines, "\ninterface=") &&
 		!strstr(lines, "\nlisten-address=") && !strstr(lines, device))
 		findings_add(out, SEVERITY_WARNING, "it has bind-interfaces or bind-dynamic",
-			"say where it is to listen, as in listen-address=127.0.0.1, or by interface=",
+			"say where it is to listen, as in listen-address=127.0.0.1, or by "
+			"interface=",
 			"dnsmasq will not start again: it cannot listen at ff15::61 of %s", device);
 	if (strstr(lines, "[::]") && !strstr(lines, "advertise"))
 		findings_add(out, SEVERITY_WARNING, "it binds to [::]",

@@ -38,6 +38,7 @@ enum fact {
 	FACT_NONLOCAL_BIND,  /* net.ipv4.ip_nonlocal_bind */
 	FACT_UID_MAP,        /* /proc/self/uid_map */
 	FACT_RESOLV_CONF, /* /etc/resolv.conf */
+	FACT_HOSTS,       /* /etc/hosts */
 	FACT_RESOLVED,    /* what `resolvectl dns` prints, if systemd-resolved runs */
 	FACT_UPLINKS,     /* the resolv.conf of the servers that systemd-resolved asks for all names */
 	FACT_BINDS,       /* the lines in the files of dnsmasq and Consul that say where they listen */

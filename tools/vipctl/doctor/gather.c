@@ -57,6 +57,7 @@ static const char *const paths[_FACT_N] = {
 	[FACT_NONLOCAL_BIND] = "/proc/sys/net/ipv4/ip_nonlocal_bind",
 	[FACT_UID_MAP] = "/proc/self/uid_map",
 	[FACT_RESOLV_CONF] = "/etc/resolv.conf",
+	[FACT_HOSTS] = "/etc/hosts",
 	[FACT_DCOS_DNS] = "/opt/mesosphere/etc/dcos-dns.json",
 	[FACT_UPLINKS] = "/run/systemd/resolve/resolv.conf",
 };

@@ -61,8 +61,9 @@ void why_try_name(
 	else if (get_bool(names, "unregistered") && answer != NAME_RIGHT)
 		findings_add(found, SEVERITY_ERROR, NULL, RESOLVED_FAILS_FIX, RESOLVED_FAILS);
 	else if (partial)
-		findings_add(found, get_bool(partial, "is_problem") ? SEVERITY_ERROR : SEVERITY_NOTE,
-			NULL, get_text(partial, "fix", NULL), "%s", get_text(partial, "text", ""));
+		findings_add(found,
+			get_bool(partial, "is_problem") ? SEVERITY_ERROR : SEVERITY_NOTE, NULL,
+			get_text(partial, "fix", NULL), "%s", get_text(partial, "text", ""));
 	else if (fails && have_resolved)
 		findings_add(found, severity, NULL, NAMES_FAIL_FIX, NAMES_FAIL,
 			get_text(names, "file", "?"));
