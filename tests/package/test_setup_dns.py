@@ -6,13 +6,14 @@ import re
 import shutil
 
 import pytest
-from cluster import wait_until
+from cluster import ask_vipd, wait_until
 from dns_provider import DOMAIN, MIRROR, DnsProvider
 from reader import section, steps
 from vms import BOOT_TIME, SUBNET, Network
 
 PATIENCE = 60
 DHCP = "auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n"
+RESERVE = "192.0.2.53"
 DROP_INS = "/etc/systemd/resolved.conf.d"
 # As cloud-init does, this unit holds D-Bus back until the network is up and it has looked a name up.
 EARLY_CLIENT = f"""[Unit]
@@ -41,7 +42,7 @@ def rent(provider, client=None):
     if client:
         host.write("/etc/network/interfaces", DHCP)
     if client == "dhcpcd":
-        host.link(os.path.realpath(f"{provider.network.root}/sbin/dhclient").removeprefix(provider.network.root), "none")
+        host.link("/usr/sbin/dhclient", "none")  # ifupdown would prefer it.
         host.write("/etc/dhcpcd.conf", "option domain_name_servers, domain_search\nnoarp\nipv4only\nnohook hostname\n")
     host.boot()
     host.install()
@@ -83,9 +84,12 @@ def wait_for_renewals(provider, count):
     wait_until(lambda: provider.count_leases() >= wanted, "the lease is renewed", PATIENCE * count)
 
 
+def ask(host, path):
+    return json.loads(ask_vipd(host.path("/run/vipd/vipd.sock"), path)[1])
+
+
 def problems(host):
-    status = json.loads(host.run("vipctl --json status", check=False).stdout)
-    return {p["id"]: p for p in status["problems"]["list"] if p["check"] == "names"}
+    return {p["id"]: p for p in ask(host, "/v1/status")["problems"]["list"] if p["check"] == "names"}
 
 
 def doctor(host):
@@ -96,7 +100,17 @@ def state(host):
     """All that the script may change."""
     return host.run("readlink /etc/resolv.conf; cat /etc/resolv.conf; systemctl is-active systemd-resolved; "
                     "dpkg-query -W -f '${db:Status-Status} ${Package}\\n' '*resolv*' | grep ^installed; "
-                    f"find {DROP_INS} /etc/dhcp /usr/lib/dhcpcd /var/lib/vipd-setup-dns* -type f | sort", check=False).stdout
+                    f"find {DROP_INS} /etc/dhcp /usr/lib/dhcpcd /var/lib/vipd-setup-dns* -type f | sort",
+                    check=False).stdout
+
+
+@pytest.mark.long
+def test_it_warns_of_a_public_reserve_and_of_a_docker_that_runs(provider):
+    host = rent(provider)
+    host.run(f"echo nameserver {RESERVE} >>/etc/resolv.conf; systemd-run --unit=docker sleep infinity")
+    said = set_up(host)
+    assert "private and public name servers" in said and "Docker runs" in said
+    assert uplinks(host) == [provider.first, RESERVE]
 
 
 def test_a_static_host_from_the_first_page_to_the_undoing(provider):
@@ -111,13 +125,18 @@ def test_a_static_host_from_the_first_page_to_the_undoing(provider):
     before = state(host), host.show("systemd-resolved", "MainPID")
     assert set_up(host) == "Nothing to change.\n" and (state(host), host.show("systemd-resolved", "MainPID")) == before
 
+    host.run(f"printf 'nameserver {provider.second}\\noptions rotate\\n' >>/etc/resolv.conf")
+    set_up(host)
+    assert uplinks(host) == [provider.first, provider.second] and "rotate" not in state(host)
+
     assert "docker0" in set_up(host, "--docker", 1)
     host.run("ip link add docker0 up type bridge; ip address add 172.18.0.1/16 dev docker0")
     assert '  "dns": ["172.18.0.1"]\n' in set_up(host, "--docker")
     assert set_up(host, "--docker").startswith("Nothing to change.")
     host.run("echo nameserver 172.18.0.1 >/root/container")
     wait_until(lambda: host.run("unshare --mount sh -c 'mount --bind /root/container /etc/resolv.conf && "
-                                f"getent hosts web.vip.internal && getent hosts {MIRROR}'"), "it listens there", PATIENCE)
+                                f"getent hosts web.vip.internal && getent hosts {MIRROR}'"),
+               "it listens there", PATIENCE)
 
     for step in steps(section("docs/ideas/host.md", "The resolver")):
         host.run(step.command, timeout=BOOT_TIME)
@@ -128,9 +147,11 @@ def test_a_static_host_from_the_first_page_to_the_undoing(provider):
                                     pytest.param("resolvconf", marks=pytest.mark.long)])
 def test_names_hold_and_the_servers_follow_dhcp_also_without_vipd(provider, client):
     host = rent(provider, client)
+    reserve = [RESERVE] * (client == "resolvconf")
     if client == "resolvconf":
         host.run("apt-get update && apt-get install -y resolvconf && resolvconf -d original.resolvconf; "
-                 "echo search fixed.test >/etc/resolvconf/resolv.conf.d/base", timeout=BOOT_TIME)
+                 "echo search fixed.test >/etc/resolvconf/resolv.conf.d/base; "
+                 f"echo nameserver {RESERVE} >/etc/resolvconf/resolv.conf.d/tail; resolvconf -u", timeout=BOOT_TIME)
         wait_for_renewals(provider, 2)
     follow_first_page(host)
     wait_for_renewals(provider, 2)
@@ -144,11 +165,11 @@ def test_names_hold_and_the_servers_follow_dhcp_also_without_vipd(provider, clie
     host.add_unit("early-client", EARLY_CLIENT)
     host.boot()
     assert MIRROR in host.path("/run/early-client").read_text()
-    assert uplinks(host) == [provider.second] and resolves(host, "web.vip.internal")
+    assert uplinks(host) == [provider.second, *reserve] and resolves(host, "web.vip.internal")
 
     host.run("apt-get purge -y vipd", timeout=BOOT_TIME)
     provider.serve(provider.first, "other.test")
-    wait_until(lambda: uplinks(host) == [provider.first], "the server follows DHCP", PATIENCE)
+    wait_until(lambda: uplinks(host) == [provider.first, *reserve], "the server follows DHCP", PATIENCE)
     wait_until(lambda: resolves(host, MIRROR), "other names resolve", PATIENCE)
     search = re.search(r"^search (.*)", host.run("cat /etc/resolv.conf").stdout, re.M)[1].split()
     assert set(search) == {"other.test"} | ({"fixed.test"} if client == "resolvconf" else set())
@@ -166,7 +187,7 @@ def test_a_host_with_only_the_package_is_told_what_is_wrong_and_is_repaired(prov
     assert problem["text"] in " ".join(host.run("vipctl why web", check=False).stdout.split())
     host.run(problem["fix"])
     wait_until(lambda: resolves(host, "web.vip.internal") and not problems(host), "the fix helps", PATIENCE)
-    wait_until(lambda: "web.vip.internal resolves" in doctor(host), "doctor agrees", PATIENCE)
+    wait_until(lambda: ask(host, "/v1/doctor")["names"]["have_resolved"], "vipd tries the name again at once", PATIENCE)
 
     host.run("kill -CONT $(cat /run/dhclient.eth0.pid)")
     problem = wait_until(lambda: problems(host).get("name-fails"), "dhclient writes through the link", PATIENCE)
@@ -198,14 +219,15 @@ def test_where_it_cannot_help_it_changes_nothing(provider):
 def test_the_old_state_comes_back_if_other_names_fail(provider, has_resolvconf):
     host = rent(provider, "dhclient")
     if has_resolvconf:
-        host.run("apt-get update && apt-get install -y resolvconf && resolvconf -d original.resolvconf", timeout=BOOT_TIME)
+        host.run("apt-get update && apt-get install -y resolvconf && resolvconf -d original.resolvconf",
+                 timeout=BOOT_TIME)
         wait_for_renewals(provider, 2)
     host.run(f"mkdir -p {DROP_INS}; printf '[Resolve]\\nDNSOverTLS=yes\\n' >{DROP_INS}/theirs.conf")
     before = state(host)
     assert f"{MIRROR} does not resolve through systemd-resolved. The old state is back." in set_up(host, status=1)
     assert resolves(host, "mirror") and state(host) == before
     provider.serve(provider.second)
-    wait_until(lambda: provider.second in host.run("cat /etc/resolv.conf").stdout, "it follows DHCP as before", PATIENCE)
+    wait_until(lambda: provider.second in host.run("cat /etc/resolv.conf").stdout, "it follows DHCP", PATIENCE)
 
     host.run(f"rm {DROP_INS}/theirs.conf")
     follow_first_page(host)
@@ -213,20 +235,61 @@ def test_the_old_state_comes_back_if_other_names_fail(provider, has_resolvconf):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("moment", ["/var/lib/vipd-setup-dns", "/usr/bin/resolvectl", "/etc/.resolv.conf.systemd-resolved.bak"])
-@pytest.mark.parametrize("victims", ["the script", "apt too"])
-def test_it_can_be_repeated_after_it_was_killed(provider, moment, victims):
+def test_a_plain_systemd_resolved_gets_the_servers_of_dhclient(provider):
     host = rent(provider, "dhclient")
-    host.run("systemd-run --unit=run vipd-setup-dns" if victims == "apt too" else
-             "setsid vipd-setup-dns >/dev/null 2>&1 & echo $! >/run/run.pid")
-    wait_until(host.path(moment).exists, "the moment has come", BOOT_TIME, 0.005)
-    assert host.path("/var/lib/vipd-setup-dns").exists()
-    if victims == "apt too":
-        host.run("systemctl kill --signal=KILL run")
+    host.run("apt-get update && kill -STOP $(cat /run/dhclient.eth0.pid) && "
+             "apt-get install -y --no-install-recommends systemd-resolved && systemctl restart systemd-resolved",
+             timeout=BOOT_TIME)
+    assert not resolves(host, MIRROR)
+    set_up(host)
+    assert resolves(host, "mirror")
+    provider.serve(provider.second)
+    host.run("kill -CONT $(cat /run/dhclient.eth0.pid)")
+    wait_until(lambda: uplinks(host) == [provider.second], "the server follows DHCP", PATIENCE)
+
+
+def interrupt(host, moment, how):
+    host.run("systemd-run --unit=run vipd-setup-dns")
+    wait_until(moment, "the moment has come", BOOT_TIME, 0.005)
+    if how == "power cut":
+        host.power_off()
+        host.boot()
     else:
-        host.run("kill -KILL -$(cat /run/run.pid)")
-        wait_until(lambda: resolves(host, "mirror"), "the host has DNS without another run", PATIENCE)
+        host.run("systemctl kill --signal=KILL run")
+    assert host.path("/var/lib/vipd-setup-dns").exists()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("moment", ["planned", "unpacked", "configuring"])
+@pytest.mark.parametrize("how", ["kill", "power cut"])
+def test_the_host_keeps_its_dns_if_the_script_is_killed_and_another_run_finishes(provider, moment, how):
+    host = rent(provider, "dhclient")
+    interrupt(host, {"planned": host.path("/var/lib/vipd-setup-dns").exists,
+                     "unpacked": host.path("/usr/bin/resolvectl").exists,
+                     "configuring": lambda: "systemd-resolve" in host.path("/etc/passwd").read_text()}[moment], how)
+    assert resolves(host, "mirror")
     assert "Finishing an interrupted run" in set_up(host)
     follow_first_page(host)
     assert resolves(host, "web.vip.internal") and resolves(host, "mirror") and uplinks(host) == [provider.first]
     assert set_up(host) == "Nothing to change.\n"
+
+
+@pytest.mark.long
+def test_an_interrupted_run_does_not_bring_old_servers_back(provider):
+    host = rent(provider)
+    interrupt(host, host.path("/usr/bin/resolvectl").exists, "kill")
+    host.run(f"echo nameserver {provider.second} >/etc/resolv.conf")
+    set_up(host)
+    assert uplinks(host) == [provider.second] and resolves(host, MIRROR)
+
+
+@pytest.mark.long
+def test_a_host_whose_programs_do_not_ask_its_systemd_resolved_stays_ok(provider):
+    host = rent(provider)
+    host.run("cp /etc/resolv.conf /root && apt-get update && "
+             "apt-get install -y --no-install-recommends systemd-resolved && "
+             "cp --remove-destination /root/resolv.conf /etc && vipctl init", timeout=BOOT_TIME)
+    offer(host)
+    wait_until(lambda: ask(host, "/v1/doctor")["resolved_error"] and ask(host, "/v1/status")["uptime"] > 15,
+               "vipd has failed to register for a while", PATIENCE)
+    assert not problems(host) and "run vipd-setup-dns" in doctor(host)
