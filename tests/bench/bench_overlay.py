@@ -128,10 +128,12 @@ class Bench:
             extra += [more] if more is not None else []
         q = quantiles(worst)
         result = {"kind": kind, "losses": len(worst), "median": q[0], "p99": q[1], "worst": q[2],
+                  "above_a_second": sum(t >= 1 for t in worst),
                   "median_of_all": quantiles(every)[0], "bytes_per_failure": quantiles(extra)[0],
                   "survivors_missing": missing, "other_backends_moved": strays, "steps": self.steps()}
         say(f"  {kind:16} {len(worst):3} losses   median {1e3 * q[0]:5.0f} ms   p99 {1e3 * q[1]:5.0f} ms   worst "
-            f"{1e3 * q[2]:5.0f} ms   {result['bytes_per_failure']:6.0f} B a node   "
+            f"{1e3 * q[2]:5.0f} ms   {result['above_a_second']} above 1 s   "
+            f"{result['bytes_per_failure']:6.0f} B a node   "
             f"(targets {1e3 * MEDIAN:.0f}, {1e3 * P99:.0f} ms, {PER_FAILURE} B)"
             + (f"   NOT NOTICED {missing} times" if missing else "") + (f"   {strays} WRONG" if strays else ""))
         say("    " + ", ".join(f"{step} +{1e3 * seconds:.0f} ms" for step, seconds in result["steps"].items()))

@@ -306,6 +306,9 @@ static const char *settle(struct run *r, const struct scenario *c)
 	return error;
 }
 
+/* The sum over all scenarios of the verdicts on living hosts, and on those that lose many packets. */
+static unsigned long long n_living_down, n_lossy_down;
+
 /* NULL, or what broke, in `error`. */
 static const char *scenario_run(
 	const struct scenario *c, bool verbose, char error[256], double *ret_seconds)
@@ -340,6 +343,8 @@ static const char *scenario_run(
 	if (e)
 		snprintf(error, 256, "%s", e);
 	*ret_seconds += (double)sim_now(r.sim) / SEC - 10;
+	n_living_down += sim_counts(r.sim).living_down;
+	n_lossy_down += sim_counts(r.sim).lossy_down;
 	sim_free(r.sim);
 	return e ? error : NULL;
 }
@@ -431,5 +436,7 @@ int main(int argc, char **argv)
 	printf("%llu scenarios from seed %llu, %.0f cluster-seconds, %llu broken\n",
 		(unsigned long long)k, (unsigned long long)seed, seconds,
 		(unsigned long long)n_broken);
+	printf("verdicts on living hosts: %llu, of which %llu at a loss of 20 %% or more\n",
+		n_living_down, n_lossy_down);
 	return n_broken > 0;
 }
