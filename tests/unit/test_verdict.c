@@ -183,6 +183,59 @@ static void test_new_life_gets_time(void **state)
 	gossip_free(g);
 }
 
+static void run_for(struct gossip *g, nsec_t duration)
+{
+	for (nsec_t end = g->now + duration; g->now < end; hear(g, 2, g->now, false))
+		run(g, g->now + 20 * MSEC);
+}
+
+/* We have heard only the kernel of 9. Then its old link to 2 is a path again, so that its record does not change, and
+ * outdates nothing. When it dies, what we said then must not count against the votes. */
+static void test_kernel_word_ends_when_the_member_is_up(void **state)
+{
+	struct gossip *g = node();
+
+	nobody_is_late_until(g, 60 * SEC);
+	for (unsigned i = 2; i < 5; i++)
+		say(g, i, SEC, 1, OP_DROP, 1);
+	own_change(g, OP_STALLED, member_find(g, LOST), true);
+	run_for(g, 20 * MSEC);
+	assert_int_equal(status(g), GOSSIP_STATUS_STALLED);
+	for (unsigned i = 2; i < 5; i++)
+		say(g, i, g->now, 2, OP_ADD, 1);
+	run_for(g, 2 * SEC);
+	assert_int_equal(status(g), GOSSIP_STATUS_UP);
+	for (unsigned i = 2; i < 5; i++)
+		say(g, i, g->now, 3, OP_SILENT, 1);
+	run_for(g, 20 * MSEC);
+	assert_int_equal(status(g), GOSSIP_STATUS_DOWN);
+	gossip_free(g);
+}
+
+/* Just before its death, 9 has got a link to 5. That news is slower than the votes, and comes between them. */
+static void test_late_news_of_a_link_spares_fresh_votes(void **state)
+{
+	struct gossip_addr five = address(5);
+	struct gossip *g = node();
+	uint32_t link;
+
+	assert_int_equal(gossip_preload(g, 5, 1, 1, &five, (uint64_t[]){1}, 1), 0);
+	assert_int_equal(gossip_preload_link(g, SEC, 5, MSEC, true, &link), 0);
+	own_change(g, OP_ADD, member_find(g, 5), false);
+	nobody_is_late_until(g, 60 * SEC);
+	run_for(g, 2 * SEC);
+	for (unsigned i = 2; i < 5; i++)
+		say(g, i, g->now, 1, i == 2 ? OP_SILENT : OP_DROP, 1);
+	run_for(g, 20 * MSEC);
+	say(g, 5, g->now, 1, OP_ADD, 1);
+	run_for(g, 20 * MSEC);
+	assert_int_equal(status(g), GOSSIP_STATUS_UP);
+	say(g, 3, g->now, 2, OP_SILENT, 1);
+	run_for(g, 20 * MSEC);
+	assert_int_equal(status(g), GOSSIP_STATUS_DOWN);
+	gossip_free(g);
+}
+
 static uint32_t digest(const struct gossip *g)
 {
 	return g->digest ^ g->digest >> 32;
@@ -240,6 +293,8 @@ int main(void)
 		cmocka_unit_test(test_nobody_heard_since),
 		cmocka_unit_test(test_second_doubt_is_short),
 		cmocka_unit_test(test_new_life_gets_time),
+		cmocka_unit_test(test_kernel_word_ends_when_the_member_is_up),
+		cmocka_unit_test(test_late_news_of_a_link_spares_fresh_votes),
 		cmocka_unit_test(test_caught_up_after_doubt),
 		cmocka_unit_test(test_forgotten_on_request),
 	};
