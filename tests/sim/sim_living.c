@@ -67,7 +67,7 @@ static void host_loses_packets(struct sim *s)
 static const struct storm {
 	const char *what;
 	void (*run)(struct sim *s);
-	/* The limits are for each run. They leave room for the chance in 1,000 runs. */
+	/* The limits are for each run. They leave room for the chance in 500 runs. */
 	double all_max, needless_max;
 } storms[] = {
 	{"a split heals in stages", split_heals_in_stages, 49, 0.3},
