@@ -231,7 +231,7 @@ def test_the_old_state_comes_back_if_other_names_fail(provider, has_resolvconf):
 
     host.run(f"rm {DROP_INS}/theirs.conf")
     follow_first_page(host)
-    assert resolves(host, "web.vip.internal") and uplinks(host) == [provider.second]
+    assert resolves(host, "web.vip.internal") and set(uplinks(host)) == {provider.second}
 
 
 @pytest.mark.long
