@@ -59,6 +59,10 @@ class Shop:
     def rebuild(self):
         self.second.power_off()
         self.second = self.provider.add(self.second.number)
+        # The old id's absence must begin before the clocks jump, or the jump does not count for it.
+        address = self.second.address
+        wait_until(lambda: all([m["status"] for m in h.members() if m["address"] == address].count("up") == 1
+                               for h in self.provider.running), "all have missed the old id")
 
     def shelve_or_return(self):
         if not self.shelved:
