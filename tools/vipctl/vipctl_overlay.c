@@ -79,6 +79,7 @@ static int show_members(json_object *nodes)
 		"ADDRESS", "STATUS", "SILENT", "STATE", "VIPD", "ID", "HOST"};
 	struct columns *c = columns_new(7, headings);
 
+	columns_may_cut(c, 4); /* That shortens only the commit behind the version. */
 	columns_may_cut(c, 6);
 	json_object_array_sort(nodes, cmp_members);
 	FOR_ITEMS (n, nodes) {
