@@ -39,8 +39,8 @@ struct name_check {
 	const struct config *config;
 	const struct dns *dns;
 	const struct resolved *resolved;
-	unsigned int
-		n_registrations; /* The check has seen this many of resolved_n_registrations(). */
+	/* resolved_n_registrations() had this value at the last update. */
+	unsigned int n_registrations;
 	struct resolver *resolver;
 	struct server_check servers;
 	char *name;
@@ -119,8 +119,8 @@ static bool rotates_to_vipd(const struct name_servers *s)
 	return s->rotate && name_servers_find(s, REPLY_ADDRESS);
 }
 
-/* Has the servers asked one by one, now that glibc finds the name for the first time, or again. dcos-net answers the
- * names on DC/OS. */
+/* Starts a round of server_check.h, because glibc finds the name for the first time, or again. DC/OS needs none: there
+ * dcos-net answers the names. */
 static void begin_to_work(struct name_check *c)
 {
 	if (!rotates_to_vipd(&c->servers.last))
@@ -175,7 +175,8 @@ static void look_up(void *userdata)
 	c->due = MIN(c->due, now_ns() + (NSEC_PER_SEC << MIN(c->n_failures, doublings)));
 }
 
-/* The link counts, too, because dhclient may have overwritten its target. */
+/* Returns whether /etc/resolv.conf leads to systemd-resolved. The link to its file is enough, because dhclient may have
+ * overwritten that file. */
 static bool asks_resolved(void)
 {
 	AUTO_FREE char *text = file_content(files[0]), *path = realpath(files[0], NULL);
@@ -184,7 +185,7 @@ static bool asks_resolved(void)
 	       str_ends_with(str_or(path, ""), "/stub-resolv.conf");
 }
 
-/* Has all tested again at once, because the host's resolver has changed. */
+/* Makes the next update test the names again, because the host's resolver has changed. */
 static void note_change(struct name_check *c)
 {
 	c->due = 0;

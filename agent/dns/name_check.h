@@ -14,13 +14,11 @@
 /* `vipctl doctor` shares these, too. The %s is the name server that does not know vipd's zones. */
 #define SOME_LOOK_UPS_FAIL                                                                   \
 	"some look-ups of VIPs' names fail: /etc/resolv.conf has `options rotate`, and its " \
-	"server "                                                                            \
-	"%s does not know these names"
+	"server %s does not know these names"
 #define SOME_LOOK_UPS_FIX "remove `rotate` or that server from /etc/resolv.conf"
 #define SOME_PROGRAMS_FAIL                                                                     \
 	"programs with their own resolver, such as static Go, musl and gRPC, do not find the " \
-	"names "                                                                               \
-	"of VIPs: the server %s of /etc/resolv.conf does not know them"
+	"names of VIPs: the server %s of /etc/resolv.conf does not know them"
 #define SOME_PROGRAMS_FIX "run vipd-setup-dns, so that /etc/resolv.conf leads to systemd-resolved"
 #define HOSTS_ENTRY_FIX "remove the name from that line"
 

@@ -97,8 +97,8 @@ bool name_works_for_all(const struct name_facts *n)
 	return n->by_system == NAME_RIGHT && !name_servers_culprit(&n->servers);
 }
 
-/* Judges a host where the name fails for only some programs or look-ups, or because of the servers' order. Returns
- * whether it is such a host. A single look-up cannot tell, so the replies of the single servers decide. */
+/* Adds a warning if the name fails for only some programs or look-ups, or because of the servers' order. Returns
+ * whether it has added one. One look-up cannot show these faults, so this uses the reply of each server. */
 static bool judge_mixed_replies(const struct facts *f, struct findings *out)
 {
 	const struct name_servers *s = &f->name.servers;
@@ -141,8 +141,7 @@ static void judge_working(const struct name_facts *n, struct findings *out)
 		findings_add(out, SEVERITY_NOTE, NULL,
 			"if you run such programs, remove that server from /etc/resolv.conf",
 			"the server %s of /etc/resolv.conf does not know the names of VIPs. It is "
-			"only a "
-			"reserve, but programs with musl ask all servers at once",
+			"only a reserve, but programs with musl ask all servers at once",
 			ip_addr_format(reserve, text));
 }
 
