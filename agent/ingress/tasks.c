@@ -29,7 +29,7 @@ static struct slot slot_of(const struct tasks_input *in, const struct vip *servi
 	const struct vip_backend *task, const struct ruling *r)
 {
 	bool withheld = in->withholds && in->withholds(in->userdata, task);
-	bool out = withheld || r->cut || r->reasons & REASONS_HOST;
+	bool out = withheld || r->cut || (r->out && r->reasons & REASONS_HOST);
 	const struct judge_options options = readiness_options(in->readiness);
 	uint32_t faults = (REASONS_HOST | REASON_DRAINED | REASONS_CLOSED | REASON_CHECK_FAILS) &
 			  ~judge_options_waive(&options);

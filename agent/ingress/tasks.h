@@ -19,11 +19,11 @@ struct tasks_input {
 };
 
 /*
- * Adds a group with the tasks of a service of vip_table.pools. Those that are cut, or on hosts that are down, are off but
- * keep their slots: HAProxy ends connections by the slot.
+ * Adds a group with the tasks of a service of vip_table.pools. Those that are cut, or on hosts that stay down, are off
+ * but keep their slots: HAProxy ends connections by the slot.
  * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. A task that
- * is not out (judge.h) keeps the requests with its cookie (SLOT_DRAINS). False: there are more than
- * TASKS_MAX.
+ * is not out (judge.h), as while its host pauses, keeps the requests with its cookie (SLOT_DRAINS). False: there are
+ * more than TASKS_MAX.
  */
 bool tasks_add(const struct tasks_input *in, const struct vip *service, struct slots *to);
 /* The same for any VIP of the table, in a group of this name. */

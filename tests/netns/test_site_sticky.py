@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Sites with `vipctl expose --sticky`, on two public nodes."""
 import contextlib
+import time
 
 import pytest
 from cluster import REPO, VIPCTL, VIPD, Cluster, listening_ports, wait_until
-from public import reloads
+from public import ask_haproxy, reloads
 from releases import VIPD_0_8
 from sites import SHOP, Sites
+from timing import unless_stalled
 
 PORTS = 3001, 3002
 
@@ -79,6 +81,35 @@ def test_a_visitor_stays_with_one_server():
         assert visit(sites, "ann", "/", sites.public) == {bobs}
         sites.apps[bobs].kill()
         assert visit(sites, "ann", "/", sites.public) == {anns}
+
+
+def check_pause():
+    """Only the overlay loses the host, so that no request has to wait for it."""
+    def states():
+        rows = [line.split() for line in ask_haproxy(sites.folder / "haproxy.sock", "show servers state").splitlines()]
+        return {int(row[6]) for row in rows if row[4:5] == [paused.address]}
+
+    with Cluster(nodes=3) as cluster:
+        sites, paused = Sites(cluster).start(), cluster.nodes[2]
+        paused.start_vipd(**sites._options(paused))
+        cluster.wait_members(cluster.nodes)
+        for n in sites.private, paused:
+            n.spawn(f"app-{n.name}", ["/usr/bin/python3", REPO / "tests/standin/site_server.py", n.name, n.address, 80])
+            (n.dir / "offers/chat.conf").write_text("[chat]\nvip = chat:80\n")
+        wait_until(lambda: [v["usable"] for v in sites.public.api("/v1/table")] == [2], "the VIP has servers")
+        sites.expose("chat:80", SHOP, "--sticky")
+        opened = wait_until(lambda: (o := upgrade(sites, sites.public))["x-app"] == paused.name and o, "it gets there")
+        cookie, since = opened["set-cookie"].split("; ")[0], time.monotonic()
+        with cluster.isolating(paused, "gossip"):
+            wait_until(lambda: states() != {0}, "HAProxy knows of the silence", interval=0.02)
+            with unless_stalled(since):
+                assert upgrade(sites, sites.public, cookie)["x-app"] == paused.name
+            assert {upgrade(sites, sites.public)["x-app"] for _ in range(4)} == {sites.private.name}
+            wait_until(lambda: upgrade(sites, sites.public, cookie)["x-app"] == sites.private.name, "the server is out")
+
+
+def test_a_visitor_stays_until_the_server_is_out():
+    check_pause()
 
 
 @pytest.mark.long
