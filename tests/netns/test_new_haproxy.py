@@ -7,6 +7,8 @@ import subprocess
 
 import pytest
 import sites as world
+import test_site_login
+import test_site_sticky
 from cluster import Cluster, wait_until
 from namespace import inside
 from public import Public, ask_haproxy
@@ -40,6 +42,15 @@ def test_a_site():
         assert sites.apps["web"].output().count("/die") == 1
         assert sites.curl("https://other.example.com/").status == 404
         assert sites.hops_open_to("nobody") == []
+
+
+def test_leading_slashes():
+    with world.started() as sites:
+        test_site_login.check_leading_slashes(sites)
+
+
+def test_a_sticky_visitor_outlasts_a_pause():
+    test_site_sticky.check_pause()
 
 
 def test_grpc_keeps_its_status():

@@ -74,6 +74,24 @@ def test_only_the_right_password_gets_in(sites):
     assert sites.private.vipctl("expose")[0]["options"] == "--login=ann --certificate=wild.pem"
 
 
+def check_leading_slashes(sites):
+    """Node.js would read the target //hook/orders as the page /orders of the host "hook"."""
+    for i, guard in enumerate(["--login=ann", "--allow=192.0.2.0/24"]):
+        sites.expose("web:8080", f"h{i}.example.com/hook")
+        sites.expose("web:8080", f"h{i}.example.com", guard, input=PASSWORD)
+    sites.expose("web:8080", "open.example.com")
+    sites.expose("web:8080", "open.example.com/hook")
+    for method in BOTH:
+        for host, target in [("h0", "/hook//orders?a=//b"), ("h1", "/hook//orders?a=//b"),
+                             ("open", "///hook//orders?a=//b")]:
+            assert sites.seen(f"https://{host}.example.com///hook//orders?a=//b", *method)["target"] == target
+    assert sites.curl("https://h0.example.com//orders").status == 401
+
+
+def test_the_backend_gets_the_path_by_which_a_guarded_name_has_routed(sites):
+    check_leading_slashes(sites)
+
+
 def test_the_401_is_neither_a_fault_nor_the_backends_answer(sites):
     [why] = sites.private.vipctl("why", f"https://{SHOP}/")
     [answer] = [step for step in why["steps"] if step["check"] == "answer"]
@@ -142,6 +160,27 @@ def test_a_certificate_is_ordered_and_renewed():
         sites.vipctl("pool", "renew", SHOP)
         wait_until(lambda: authority.serial(sites.public, SHOP) not in (None, first), "it has a new certificate", 60)
         assert sites.curl("/", "-k").status == 401
+
+
+def test_a_node_that_misses_a_new_guard_is_named():
+    with Cluster(nodes=3) as cluster:
+        sites = world.Sites(cluster).start()
+        second = sites.add_public(cluster.nodes[2]).public
+        sites.run_app("web", 8080)
+        port = "expose", "web:8080", "--on=0.0.0.0:81"
+        sites.vipctl(*port)
+        sites.expose("web:8080", SHOP)
+        sites.expose("web:8080", "closed.example.com", "--login=ann", input=PASSWORD)
+        second.stop_vipd()
+        sites.expose("web:8080", "closed.example.com", "--access-log")
+        sites.expose("web:8080", SHOP, "--access-log")
+
+        said = sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD, status=1)
+        assert f"{second.address} still serves version 2" in said and f"{SHOP} may be open to everybody there" in said
+        assert f"{sites.public.address} still" not in said and "Visitors log in" not in said
+        assert [sites.curl("/", at=n).status for n in (sites.public, second)] == [401, 200]
+        said = sites.vipctl(*port, "--allow=192.0.2.0/24", status=1)
+        assert f"{second.address} still serves version 1" in said and "is open to everybody there" in said
 
 
 @pytest.mark.quick

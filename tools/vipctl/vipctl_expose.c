@@ -27,6 +27,7 @@
 #include "tools/vipctl/expose/list.h"
 #include "tools/vipctl/expose/login.h"
 #include "tools/vipctl/expose/remarks.h"
+#include "tools/vipctl/expose/unguarded.h"
 #include "tools/vipctl/expose/wait.h"
 #include "vipctl.h"
 
@@ -290,6 +291,16 @@ static void print_result(const struct change *c, bool taken_back, const char *ur
 	print_json(o);
 }
 
+/* Calls expose_wait_guarded() for a TCP port as it is stored, with an --allow that it has kept. */
+static bool wait_guarded_port(const struct change *c)
+{
+	CLEANUP(exposure_done) struct exposure stored = {0};
+	const struct entrance *e = &c->request->entrance;
+
+	(void)exposure_read(get(c->pool, "document"), &stored);
+	return expose_wait_guarded(c->options, c->pool, c->before, exposure_find(&stored, e) ?: e);
+}
+
 /* Carries out any request other than `expose --https`, and returns the exit status. */
 static int run_request(const struct options *o, const struct expose_request *r)
 {
@@ -303,6 +314,10 @@ static int run_request(const struct options *o, const struct expose_request *r)
 	status = c.pool ? tell_missing(c.pool, get_int(c.pool, "version")) : 0;
 	ready = !status && (!r->address || expose_wait_address(o, get_text(c.pool, "name", "?")));
 	taken_back = !ready && take_back(&c);
+	if (!taken_back && r->action == REQUEST_EXPOSE && !wait_guarded_port(&c)) {
+		ready = false;
+		status = STATUS_FAILED;
+	}
 	if (o->json)
 		print_result(&c, taken_back, NULL, ready);
 	if (taken_back || r->action != REQUEST_EXPOSE)
@@ -378,6 +393,7 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 		tell_lines("%s will work as soon as that VIP exists", url);
 	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
 	taken_back = !ready && take_back(&c);
+	ready &= taken_back || expose_wait_guarded(o, c.pool, c.before, e);
 	if (taken_back && r->entrance.options.login.user)
 		tell_lines(
 			"warning: --login was taken back, too, so access to %s is as it was", url);

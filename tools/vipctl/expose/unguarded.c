@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "tools/vipctl/expose/unguarded.h"
+
+#include <inttypes.h>
+
+#include "agent/base/util.h"
+#include "agent/ingress/pool/report.h"
+#include "tools/vipctl/answer.h"
+#include "tools/vipctl/distance.h"
+#include "tools/vipctl/pool_state.h"
+
+/* How long to wait for a node that lags. HAProxy may have to wait 3 s between two reloads. */
+#define PATIENCE (5 * NSEC_PER_SEC)
+#define INTERVAL_US 200000
+
+/* How a node treats the clients of an entrance that has --login or --allow. */
+enum access {
+	ACCESS_GUARDED, /* It has the same options, or does not serve the entrance. */
+	ACCESS_OPEN,
+	ACCESS_OTHER,   /* It has another login, or admits other networks. */
+	ACCESS_UNKNOWN, /* It serves a version of the pool that vipd no longer has. */
+};
+
+struct wanted {
+	const struct entrance *entrance;
+	uint64_t version, version_before;
+	enum access access_before;
+};
+
+static bool is_guarded(const struct entrance *e)
+{
+	return e->options.login.user || e->options.allow;
+}
+
+static enum access access_in(json_object *pool, const struct entrance *e)
+{
+	CLEANUP(exposure_done) struct exposure x = {0};
+	const struct entrance *old;
+
+	(void)exposure_read(get(pool, "document"), &x);
+	old = exposure_find(&x, e) ?: exposure_find_above(&x, e);
+	if (!old)
+		return x.labels && !e->port ? ACCESS_UNKNOWN : ACCESS_GUARDED;
+	if (!is_guarded(old))
+		return ACCESS_OPEN;
+	if (site_login_equal(&old->options.login, &e->options.login) &&
+		str_equal(str_or(old->options.allow, ""), str_or(e->options.allow, "")))
+		return ACCESS_GUARDED;
+	return ACCESS_OTHER;
+}
+
+static enum access access_at(json_object *instance, const struct wanted *w)
+{
+	uint64_t version = pool_report_read(instance).version;
+
+	if (!version || version >= w->version)
+		return ACCESS_GUARDED;
+	return version == w->version_before ? w->access_before : ACCESS_UNKNOWN;
+}
+
+static bool all_guard(json_object *pool, const struct wanted *w)
+{
+	FOR_ITEMS (instance, get(pool, "instances"))
+		if (access_at(instance, w) != ACCESS_GUARDED)
+			return false;
+	return true;
+}
+
+static void tell_node(json_object *pool, json_object *instance, const struct wanted *w)
+{
+	static const char *const states[] = {
+		[ACCESS_OPEN] = "is open to everybody there",
+		[ACCESS_OTHER] = "is still open there to those who could use it before",
+		[ACCESS_UNKNOWN] = "may be open to everybody there",
+	};
+	const char *node = get_text(instance, "host", "?"), *name = get_text(pool, "name", "?");
+	enum access access = access_at(instance, w);
+	AUTO_FREE char *entrance = entrance_text(w->entrance);
+
+	if (access == ACCESS_GUARDED)
+		return;
+	tell_lines("warning: %s still serves version %" PRIu64 " of pool %s, so %s %s.", node,
+		pool_report_read(instance).version, name, entrance, states[access]);
+	if (get_bool(instance, "silent"))
+		tell_lines(
+			"vipd on %s does not answer. Start it, or stop vipd-ingress there.", node);
+	else
+		tell_lines("vipctl pool status %s says why.", name);
+}
+
+bool expose_wait_guarded(
+	const struct options *o, json_object *pool, json_object *before, const struct entrance *e)
+{
+	const struct wanted w = {e, (uint64_t)get_int(pool, "version"),
+		(uint64_t)get_int(before, "version"), access_in(before, e)};
+	const char *name = get_text(pool, "name", "?");
+	nsec_t deadline = now_ns() + PATIENCE;
+	AUTO_JSON json_object *latest = json_object_get(pool);
+
+	while (is_guarded(e) && !all_guard(latest, &w)) {
+		AUTO_JSON json_object *pools = NULL;
+
+		if (distance_is_overdue(o->socket, deadline) || ask_pools(o, true, &pools) != 0) {
+			FOR_ITEMS (instance, get(latest, "instances"))
+				tell_node(latest, instance, &w);
+			return false;
+		}
+		json_object_put(latest);
+		latest = json_object_get(find_pool(pools, name));
+		usleep(INTERVAL_US);
+	}
+	return true;
+}

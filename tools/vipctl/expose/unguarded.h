@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * HAProxy goes on while its node's vipd is stopped, with the last version of a pool that it got. Such a node lacks a new
+ * --login or --allow, and `vipctl expose` must not report success.
+ */
+#include "tools/vipctl/expose/exposure.h"
+#include "tools/vipctl/vipctl.h"
+
+/*
+ * Waits until no node serves `e` without its --login and --allow, and returns whether that is so. Otherwise it prints a
+ * warning for each such node. `pool` and `before` are items of GET /v1/pools, after and before the command's change.
+ * `before` may be NULL.
+ */
+bool expose_wait_guarded(
+	const struct options *o, json_object *pool, json_object *before, const struct entrance *e);
