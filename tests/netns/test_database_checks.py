@@ -93,6 +93,7 @@ def test_a_postgres_standby_that_cannot_follow(hosts):
     a, b = hosts
     pg, check = Postgres(), ("postgres", 5432)
     pg.start(a)
+    pg.sql(a, "create role watcher login in role pg_read_all_stats")
     pg.start(b, a)
     b.expect("standby", *check)
     pg.processes[a].stop(signal.SIGINT)
@@ -107,7 +108,9 @@ def test_a_postgres_standby_that_cannot_follow(hosts):
     (pg.data(a) / "standby.signal").touch()
     pg.launch(a, "-c", f"primary_conninfo=host={b.address}", "-c", "wal_retrieve_retry_interval=200ms")
     a.expect("detached", *check)
-    assert {a.answer(*check).split(":")[0] for _ in range(20)} == {"detached"}
+    for user in "watcher", "vipd":
+        a.configure("postgres", f"user = {user}")
+        assert {a.answer(*check).split(":")[0] for _ in range(20)} == {"detached"}
     pg.follow(a, b)
     a.expect("standby", *check)
 
@@ -118,10 +121,28 @@ def test_a_postgres_standby_that_cannot_follow(hosts):
     a.expect("standby", *check)
 
 
+@needs(Postgres)
+def test_a_restarted_standby_of_an_idle_primary_follows(hosts):
+    def restarts_without_a_write():
+        pg.processes[b].stop(signal.SIGINT)
+        pg.launch(b)
+        wait_until(lambda: pg.sql(b, "select latest_end_lsn from pg_stat_wal_receiver", check=False).stdout.strip(),
+                   "the standby streams")
+        said = b.answer("postgres", 5432, "reads")
+        return pg.sql(b, "select pg_last_wal_receive_lsn() < pg_last_wal_replay_lsn()").stdout == "t\n" and said
+    a, b = hosts
+    pg = Postgres()
+    pg.start(a)
+    pg.sql(a, "grant pg_read_all_stats to vipd")
+    pg.start(b, a)
+    pg.sql(a, "insert into t values (1)")
+    assert wait_until(restarts_without_a_write, "the primary is idle", 60).startswith("standby")
+
+
 # Gives an earlier server the row that PostgreSQL 19 has while it tries to connect.
 AS_POSTGRES_19 = """create view public.pg_stat_wal_receiver as
-    select status from pg_catalog.pg_stat_wal_receiver union all
-    select case when pg_has_role('pg_read_all_stats', 'usage') then 'connecting' end
+    select status, latest_end_lsn from pg_catalog.pg_stat_wal_receiver union all
+    select case when pg_has_role('pg_read_all_stats', 'usage') then 'connecting' end, null
         where not exists (select from pg_catalog.pg_stat_wal_receiver);
     grant select on public.pg_stat_wal_receiver to public;
     alter database postgres set search_path = public, pg_catalog"""
@@ -277,6 +298,53 @@ def test_redis(hosts):
 
 
 @needs(Redis)
+def test_a_full_redis_with_tls(hosts):
+    a, b = hosts
+    redis, check, (cert, key), (other, other_key) = Redis(), ("redis", 6380), make_certificate(a), make_certificate(b)
+    redis.start(a, more=["--maxclients", "8", "--tls-port", "6380", "--tls-cert-file", cert, "--tls-key-file", key,
+                         "--tls-ca-cert-file", cert])
+    a.spawn("client", ["redis-cli", "-p", "6380", "--tls", "--insecure", "--cert", cert, "--key", key,
+                       "subscribe", "x"])
+    wait_until(lambda: a.run("redis-cli pubsub channels").stdout.strip(), "a client is connected")
+    right = f"tls_ca = {cert}\ntls_cert = {cert}\ntls_key = {key}"
+    for wrong in f"tls_ca = {other}", "tls = yes", f"tls_cert = {other}\ntls_key = {other_key}", "":
+        a.configure("redis", wrong)
+        assert {a.answer(*check).split(":")[0] for _ in range(5)} == {"broken"}, wrong
+    a.configure("redis", right)
+    assert a.answer(*check) == "passes:"
+    with full_slots(a, 6379, redis.FILL):
+        a.expect("unsure: [full] Redis closes new connections", *check)
+        redis.processes[a].kill()
+    assert a.answer(*check) == f"broken: {a.address} port 6380: Connection refused"
+
+    a.spawn("proxy", [sys.executable, "-c", "import socket\ns = socket.create_server(('', 6380))\n"
+                                            "while True: s.accept()[0].close()"])
+    wait_until(lambda: a.run("ss -Hltn sport 6380").stdout, "a proxy listens in front of the dead Redis")
+    assert {a.answer(*check).split(":")[0] for _ in range(5)} == {"broken"}
+
+
+@needs(Redis)
+@pytest.mark.parametrize("announces_name", ["yes", "no"])
+def test_sentinel_knows_the_master_by_a_name_that_leads_to_loopback(hosts, announces_name):
+    a, b = hosts
+    check = "sentinel", 6379
+    for host, names in (a, "127.0.1.1 db1"), (b, f"127.0.1.1 db2\n{a.address} db1"):
+        host.run("rm /etc/hosts; cat >/etc/hosts", input=f"127.0.0.1 localhost\n{names}\n")
+        Redis().start(host)
+    (a.dir / "sentinel").write_text(
+        f"dir {a.dir}\nport 26379\nprotected-mode no\nsentinel resolve-hostnames yes\n"
+        f"sentinel announce-hostnames {announces_name}\nsentinel monitor mymaster db1 6379 2\n")
+    a.spawn("sentinel", ["redis-server", a.dir / "sentinel", "--sentinel"])
+    a.expect("passes", *check)
+    for sentinel in a.address, "db1":
+        for host in hosts:
+            host.configure("sentinel", f"sentinels = {sentinel}")
+        assert a.answer(*check) == "passes:"
+        assert b.answer(*check).startswith("broken: Sentinel says that ")
+        assert a.answer(*check, at=b).startswith("broken: Sentinel says that ")
+
+
+@needs(Redis)
 def test_sentinel(hosts):
     a, b = hosts
     redis, check = Redis(), ("sentinel", 6379)
@@ -388,7 +456,12 @@ def test_mariadb(hosts):
     b.expect("broken: other lacks a right: grant replica monitor", *check)
     db.sql(a, "alter user other account lock")
     assert b.answer(*check, at=a).startswith(NO_LOGIN)
-    db.sql(a, "alter user other account unlock")
+    db.sql(a, "alter user other account unlock; set global max_password_errors = 2")
+    b.configure("mariadb", "user = other\npassword = wrong")
+    b.expect(NO_LOGIN + "other is blocked: correct /etc/vipd/mariadb.conf, then run FLUSH PRIVILEGES", *check, at=a)
+    b.configure("mariadb", f'user = other\npassword = "{PASSWORD}"')
+    db.sql(a, "flush privileges")
+    assert b.answer(*check, at=a) == "passes:"
     with full_slots(a, 3306, db.FILL):
         assert b.answer(*check, at=a) == "unsure: [full] the server has no free connection slot"
         a.expect("passes", *check)  # root has a slot of its own
@@ -430,6 +503,21 @@ def test_mysql(hosts, client):
     assert a.answer(*check) == "passes:"
     b.expect("standby: it is a read-only replica", *check)
 
+    db.sql(b, "set global offline_mode = on")
+    assert b.answer(*check).startswith("standby")
+    db.sql(a, "set global offline_mode = on")
+    for host, use in (a, "primary"), (a, "reads"), (b, "reads"):
+        assert host.answer(*check, use).startswith("broken: it refuses applications")
+    for host in hosts:
+        db.sql(host, "set global offline_mode = off")
+
+    db.sql(a, "create user strict identified by 'x' failed_login_attempts 1 password_lock_time 1")
+    b.configure("mysql", "user = strict\npassword = wrong")
+    b.expect(NO_LOGIN + "strict is blocked: correct /etc/vipd/mysql.conf, then run ALTER USER", *check, at=a)
+    for i in range(20):  # For an unknown user, MySQL picks a plugin at random, also one that it lacks.
+        b.configure("mysql", f"user = unknown{i}\npassword = x")
+        assert b.answer(*check, at=a).startswith(NO_LOGIN + "create the user")
+
     b.configure("mysql", "user = other\npassword = wrong")
     assert b.answer(*check, at=a).startswith(NO_LOGIN + "create the user other")
     b.configure("mysql", f'user = other\npassword = "{PASSWORD}"')
@@ -450,6 +538,18 @@ def test_mysql(hosts, client):
     assert b.answer(*check).startswith("detached: it is read-only, and its replication has stopped")
     db.promote(b)
     assert b.answer(*check) == "passes:"
+
+
+@pytest.mark.long
+@needs(MySQL)
+def test_mysql_without_tls_refuses_a_password(hosts):
+    a, _ = hosts
+    db = MySQL()
+    a.replace_client("mariadb", db.client, "mysql")
+    db.start(a, more=["--tls-version="])
+    db.sql(a, "alter user vipd identified by 'x'")
+    a.configure("mysql", "password = x")
+    assert a.answer("mysql", 3306).startswith(NO_LOGIN + "the password of vipd needs TLS")
 
 
 @needs(Galera)

@@ -99,13 +99,15 @@ postgres_refused() {
 # From PostgreSQL 19 on, a WAL receiver has a row before it is connected. Without pg_read_all_stats its status is null.
 postgres_connected="exists (select from pg_stat_wal_receiver where status is distinct from 'connecting')"
 # A receiver that the primary turns away is connected for a moment at each try.
-# One that waits on a timeline which has forked off has received less than the server already had.
+# One that waits on a timeline which has forked off has received less than the server already had. After a restart, so has
+# one whose primary is idle; but that primary has told it where its log ends, which only pg_read_all_stats may see.
 postgres_role="select extract(epoch from pg_postmaster_start_time()), case
 	when not pg_is_in_recovery() then 'primary'
 	when pg_last_wal_receive_lsn() is null and current_setting('restore_command', true) <> '' then 'standby'
 	when not $postgres_connected then 'detached'
 	when pg_sleep(0.05) is null then null
-	when $postgres_connected and pg_last_wal_replay_lsn() <= pg_last_wal_receive_lsn() then 'standby'
+	when $postgres_connected and pg_last_wal_replay_lsn() <= greatest(pg_last_wal_receive_lsn(),
+		(select latest_end_lsn from pg_stat_wal_receiver)) then 'standby'
 	else 'detached' end"
 # The identifier changes only with a restart, so it is no part of the evidence. The question for the right keeps refusals out of
 # the server's log.
@@ -329,6 +331,17 @@ redis_replica() {
 	detached 'Redis is a replica; its link to the master is down'
 }
 
+# With TLS, a full Redis closes the connection before the handshake, and redis-cli usually dies of SIGPIPE. A proxy in front of
+# a dead Redis does the same, but has no clients.
+is_full_with_tls() {
+	uses_tls && [ -n "$own" ] || return
+	case $said in
+	'' | *'SSL_connect failed: '*[Rr]eset* | *'SSL_connect failed: '*'unexpected eof'*) ;;
+	*) return 1 ;;
+	esac
+	grep -Esq "^ *[0-9]+: [0-9A-F]+:$(printf %04X "$port") [0-9A-F:]+ 01 " /proc/net/tcp /proc/net/tcp6
+}
+
 # Returns if it is a master, or with $busy or $refusal set if it does not tell.
 ask_redis() {
 	find_client redis-tools valkey-cli redis-cli
@@ -346,7 +359,9 @@ ask_redis() {
 	:BUSY*) busy='Redis is busy with a script' ;;
 	*NOAUTH*) refusal="set the right user and password for Redis in $file" ;;
 	*NOPERM*) refusal="give user ${set_user:-default} of Redis the rights +info +ping" ;;
-	*) broken "${said:-Redis gives no answer}" ;;
+	*)
+		is_full_with_tls || broken "${said:-Redis gives no answer}"
+		tell_full && busy='Redis closes new connections, as when it has no free slot' ;;
 	esac
 }
 
@@ -357,16 +372,23 @@ check_redis() {
 	passes
 }
 
-# is_this_server HOST PORT
+# is_among HOST ADDRESSES
+is_among() {
+	for word in "$1" $(getent ahosts -- "$1"); do
+		case " $2 " in *" $word "*) return 0 ;; esac
+	done
+	return 1
+}
+
+# is_this_server HOST PORT: Debian's /etc/hosts maps the host's own name to 127.0.1.1. A Sentinel that gives this address in
+# place of a name means its own host.
 is_this_server() {
 	[ "$2" = "$port" ] || return
 	[ "$1" != "$address" ] || return 0
-	mine=$address
-	[ -n "$elsewhere" ] || mine="$mine $(hostname -I 2>/dev/null)"
-	for word in "$1" $(getent ahosts -- "$1"); do
-		case " $mine " in *" $word "*) return 0 ;; esac
-	done
-	return 1
+	mine=$address asked=${sentinel#* }
+	[ -n "$elsewhere" ] || mine="$mine $(hostname -I 2>/dev/null) 127.0.1.1"
+	[ "$1" != 127.0.1.1 ] || is_among "${asked% *}" "$mine 127.0.0.1 ::1" || return
+	is_among "$1" "$mine"
 }
 
 # ask_sentinel HOST[:PORT]: prints "master SENTINEL/HOST PORT" and succeeds, or prints "mistake TEXT", or nothing. SENTINEL is
@@ -478,7 +500,8 @@ mysql_evidence() {
 
 # sql STATEMENTS: sets $reply, and $said to the same with single spaces.
 sql() {
-	statements="show global variables where variable_name in ('port', 'read_only', 'wsrep_sst_method', 'wsrep_reject_queries'); $1"
+	statements="show global variables where variable_name in
+		('port', 'read_only', 'offline_mode', 'wsrep_sst_method', 'wsrep_reject_queries'); $1"
 	reply=$(exec_mysql -e "$statements" 2>&1)
 	said=$reply
 	case $said in
@@ -518,8 +541,14 @@ ask_mysql() {
 	'ERROR 1203 '* | 'ERROR 1226 '*) unsure "the user $user has reached its own limit of connections" ;;
 	'ERROR 1045 '* | 'ERROR 1698 '* | 'ERROR 1130 '* | *': 1130 - '*)
 		no_login "create the user $user, or set user and password in $file" ;;
+	# The check's own tries with a wrong password have blocked its user.
+	'ERROR 4150 '*) no_login "$user is blocked: correct $file, then run FLUSH PRIVILEGES" ;;
+	'ERROR 3955 '*) no_login "$user is blocked: correct $file, then run ALTER USER with ACCOUNT UNLOCK" ;;
+	# MySQL also gives these two for a user that does not exist.
+	'ERROR 1524 '*) no_login "create the user $user, or run ALTER USER to identify it with caching_sha2_password" ;;
+	'ERROR 2061 '*) no_login "the password of $user needs TLS: switch that on in the server, and see $file" ;;
 	# An expired password, a locked account, or one that must use TLS.
-	'ERROR 1820 '* | 'ERROR 1862 '* | 'ERROR 3118 '* | 'ERROR 3955 '* | 'ERROR 4151 '* | 'ERROR 3159 '*) no_login "${error#*: }" ;;
+	'ERROR 1820 '* | 'ERROR 1862 '* | 'ERROR 3118 '* | 'ERROR 4151 '* | 'ERROR 3159 '*) no_login "${error#*: }" ;;
 	*) broken "${error:-$said}" ;;
 	esac
 }
@@ -555,6 +584,10 @@ check_mysql() {
 		from /*M! information_schema.global_status */ /*!80022 performance_schema.global_status */ where variable_name = 'Uptime';
 		/*M! show all slaves status */ /*!80022 show replica status */; $member_role"
 	case $said in *' started: '*) value=${said#* started: } && tell_run "${value%% *}" ;; esac
+	# Only administrators get in, as this check may be. The name with `primary` still has to know its standbys.
+	if has offline_mode ON && { [ -z "$primary" ] || has read_only OFF; }; then
+		broken 'it refuses applications; to end that: set global offline_mode = off'
+	fi
 	case $said in *' quorum: '*) check_member ;; esac
 	has read_only OFF && passes
 	case $error in
