@@ -19,7 +19,14 @@
  */
 #define MOVED_EVERY (4 * NSEC_PER_SEC)
 /* The most connections whose IPVS entries are renewed at a time. Each takes the event loop about 5 microseconds. */
-#define SOCKETS_MAX 4096
+#define RENEWALS_MAX 4096
+/* The most sockets of one kind that are listed. It is larger, because not all of them lead to a VIP. */
+#define LISTED_MAX (4 * RENEWALS_MAX)
+
+struct sockets {
+	size_t n;
+	struct vip_connection *list;
+};
 
 struct half_closed {
 	struct auditor *auditor;
@@ -27,54 +34,75 @@ struct half_closed {
 	const struct protection_state *protection;
 	sd_event_source *timer, *moved_timer;
 	struct audit audit;
-	/* `n` and `list` hold the half-closed connections. The auditor's thread owns them while `audit` runs. */
-	size_t n;
-	struct vip_connection *list;
+	/* The half-closed sockets, by the end that has finished sending. The auditor's thread owns them while `audit`
+	 * runs. */
+	struct sockets client_finished, server_finished;
 };
 
-static void on_socket(void *userdata, const struct tcp_end *own, const struct tcp_end *peer)
+static void add(struct sockets *to, const struct tcp_end *own, const struct tcp_end *peer)
 {
-	struct half_closed *h = userdata;
+	if (to->n < LISTED_MAX)
+		*ARRAY_ADD(to->list, to->n) = (struct vip_connection){.client = *own, .vip = *peer};
+}
 
-	if (h->n < SOCKETS_MAX)
-		*ARRAY_ADD(h->list, h->n) = (struct vip_connection){.client = *own, .vip = *peer};
+static void on_finished(void *userdata, const struct tcp_end *own, const struct tcp_end *peer)
+{
+	add(&((struct half_closed *)userdata)->client_finished, own, peer);
+}
+
+static void on_peer_finished(void *userdata, const struct tcp_end *own, const struct tcp_end *peer)
+{
+	add(&((struct half_closed *)userdata)->server_finished, own, peer);
 }
 
 static int look(struct audit *a, struct kernel *kernel)
 {
-	return outgoing_each_half_closed(on_socket, a->userdata);
+	return outgoing_each_half_closed(on_finished, on_peer_finished, a->userdata);
 }
 
 /*
- * Renews the IPVS entries of the connections in `list` that go to a VIP. With `tracked`, also sets the timeout of their
- * conntrack entries to a minute.
+ * Renews the IPVS entries of up to `most` connections in `list` that go to a VIP, and returns their number. With
+ * `tracked`, also sets the timeout of their conntrack entries to a minute.
  */
-static void keep_all(
-	const struct half_closed *h, const struct vip_connection *list, size_t n, bool tracked)
+static size_t keep_all(const struct half_closed *h, const struct vip_connection *list, size_t n,
+	size_t most, bool tracked)
 {
-	const struct kernel_state *have = reconcile_have(h->reconcile);
+	const struct kernel_state *have = n && h->reconcile ? reconcile_have(h->reconcile) : NULL;
 	struct tickle sockets;
+	size_t n_kept = 0;
 
 	if (!have || tickle_open(&sockets, tracked) < 0)
-		return;
-	for (size_t i = 0; i < n && i < SOCKETS_MAX; i++) {
+		return 0;
+	for (size_t i = 0; i < n && n_kept < most; i++) {
 		const struct tcp_end *vip = &list[i].vip;
 
-		if (kernel_state_has_port(
+		if (!kernel_state_has_port(
 			    have, &(struct service_key){vip->address, vip->port, IPPROTO_TCP}))
-			(void)tickle_keep(&sockets, &list[i]);
+			continue;
+		(void)tickle_keep(&sockets, &list[i]);
+		n_kept++;
 	}
 	tickle_close(&sockets);
+	return n_kept;
+}
+
+/* Works like keep_all(), and empties the list. */
+static size_t keep_listed(const struct half_closed *h, struct sockets *s, size_t most)
+{
+	size_t n_kept =
+		keep_all(h, s->list, s->n, most, s->n && sysctl_read(&sysctl_n_tracked) > 0);
+
+	free(s->list);
+	*s = (struct sockets){0};
+	return n_kept;
 }
 
 static void on_looked(struct audit *a)
 {
 	struct half_closed *h = a->userdata;
+	size_t n_kept = keep_listed(h, &h->client_finished, RENEWALS_MAX);
 
-	if (h->n && h->reconcile)
-		keep_all(h, h->list, h->n, sysctl_read(&sysctl_n_tracked) > 0);
-	free(STEAL(h->list));
-	h->n = 0;
+	(void)keep_listed(h, &h->server_finished, RENEWALS_MAX - n_kept);
 	timer_at(h->timer, now_ns() + LOOK_EVERY);
 }
 
@@ -91,8 +119,9 @@ static int on_moved_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	const struct half_closed *h = userdata;
 
-	if (h->reconcile && h->protection->n_moved)
-		keep_all(h, h->protection->moved, h->protection->n_moved, false);
+	if (h->reconcile)
+		(void)keep_all(
+			h, h->protection->moved, h->protection->n_moved, RENEWALS_MAX, false);
 	timer_at(h->moved_timer, now_ns() + MOVED_EVERY);
 	return 0;
 }
@@ -121,7 +150,8 @@ struct half_closed *half_closed_free(struct half_closed *h)
 		return NULL;
 	sd_event_source_disable_unref(h->timer);
 	sd_event_source_disable_unref(h->moved_timer);
-	free(h->list);
+	free(h->client_finished.list);
+	free(h->server_finished.list);
 	free(h);
 	return NULL;
 }

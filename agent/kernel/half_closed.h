@@ -4,7 +4,9 @@
  * A client may send its request, shut its socket down for writing, and wait long for the answer.
  * IPVS forgets such a connection after a quiet minute, which no setting changes, and the client
  * would wait for ever. So vipd renews the IPVS entries of this host's clients for as long as
- * they wait.
+ * they wait. If the server has finished sending instead, IPVS forgets the connection after two
+ * minutes, and the client's next write would be lost. Those entries come second, because programs
+ * leak sockets in that state.
  *
  * Two connections to one backend can also have the same client port (collisions/protection.h).
  * When the older one ends, IPVS takes the newer one for closed. vipd renews those entries, too.

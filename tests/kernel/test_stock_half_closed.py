@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A client that has finished sending waits for a late answer. Where the kernel has NAT, it protects the VIPs."""
+"""One end has finished sending, and the other sends late. Where the kernel has NAT, it protects the VIPs."""
 import re
 import socket
 import time
@@ -11,14 +11,14 @@ from paper import Paper
 from waiting import Sockets, wait_programmed
 
 
-def seconds_left(node):
+def seconds_left(node, state):
     """Of IPVS' half-closed connections."""
-    found = re.findall(r"(\d\d):(\d\d) +CLOSE_WAIT", node.run("ipvsadm -Lnc").stdout)
+    found = re.findall(rf"(\d\d):(\d\d) +{state}", node.run("ipvsadm -Lnc").stdout)
     return [60 * int(minutes) + int(seconds) for minutes, seconds in found]
 
 
 @pytest.mark.parametrize("quiet", [0, pytest.param(130, marks=pytest.mark.long)])
-def test_the_answer_comes_after_a_quiet_minute(cluster, quiet):
+def test_data_comes_after_a_long_silence(cluster, quiet):
     node, far = cluster.nodes
     paper = Paper(node.dir / "tasks.json")
     offer(paper, node, far, 7000)
@@ -26,16 +26,19 @@ def test_the_answer_comes_after_a_quiet_minute(cluster, quiet):
     node.start_vipd(**options)
     wait_programmed(paper, node)
     with Sockets() as s:
-        waiting = [s.connect(node, FAR, 80, s.listen(far, 7000)), s.connect(node, NEAR, 80, s.listen(node, 7001)),
-                   s.connect(node, SIX, 80, s.listen(far, 7002))]
-        for c in waiting:
-            c.client.shutdown(socket.SHUT_WR)
-        wait_until(lambda: len(seconds_left(node)) == 3 and max(seconds_left(node)) <= 56, "the entries age")
+        ways = [(FAR, s.listen(far, 7000)), (NEAR, s.listen(node, 7001)), (SIX, s.listen(far, 7002))]
+        waiting, sending = ([s.connect(node, vip, 80, server) for vip, server in ways] for _ in range(2))
+        ends = [(c.client, c.server) for c in waiting] + [(c.server, c.client) for c in sending]
+        for finished, _ in ends:
+            finished.shutdown(socket.SHUT_WR)
+        for state, timeout in ("CLOSE_WAIT", 60), ("FIN_WAIT", 120):
+            wait_until(lambda: len(left := seconds_left(node, state)) == 3 and max(left) <= timeout - 4, "entries age")
         node.stop_vipd()
-        before = max(seconds_left(node))
+        before = {state: max(seconds_left(node, state)) for state in ("CLOSE_WAIT", "FIN_WAIT")}
         node.start_vipd(**options)
-        wait_until(lambda: sum(left > before for left in seconds_left(node)) == 3, "all are renewed")
+        for state, most in before.items():
+            wait_until(lambda: sum(left > most for left in seconds_left(node, state)) == 3, f"{state} is renewed")
         time.sleep(quiet)
-        for c in waiting:
-            c.server.sendall(b"!")
-            assert c.client.recv(1) == b"!", c.name
+        for finished, other in ends:
+            other.sendall(b"!")
+            assert finished.recv(1) == b"!"

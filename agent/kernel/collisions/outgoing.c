@@ -107,21 +107,34 @@ nsec_t outgoing_pause(const struct outgoing *o)
 	return o->n_sockets / PORTION_SOCKETS * PORTION_PAUSE;
 }
 
+/* Each function gets the sockets in one state, and may be NULL. */
 struct visitor {
-	int state;
-	socket_fn fn;
+	socket_fn established, fin_wait, close_wait;
 	void *userdata;
 };
+
+static socket_fn function_for(const struct visitor *v, const struct inet_diag_msg *m)
+{
+	if (m->idiag_state == TCP_ESTABLISHED)
+		return v->established;
+	if (!m->idiag_inode) /* No program has the socket. */
+		return NULL;
+	if (m->idiag_state == TCP_FIN_WAIT2)
+		return v->fin_wait;
+	return m->idiag_state == TCP_CLOSE_WAIT ? v->close_wait : NULL;
+}
 
 static int on_one(void *userdata, const struct nlmsghdr *message)
 {
 	const struct visitor *v = userdata;
 	const struct inet_diag_msg *m = NLMSG_DATA(message);
+	socket_fn fn;
 
 	if (message->nlmsg_len < NLMSG_LENGTH(sizeof(*m)))
 		return -EBADMSG;
-	if (m->idiag_state == v->state && (v->state == TCP_ESTABLISHED || m->idiag_inode))
-		v->fn(v->userdata,
+	fn = function_for(v, m);
+	if (fn)
+		fn(v->userdata,
 			&(struct tcp_end){diag_address(m->idiag_family, m->id.idiag_src),
 				ntohs(m->id.idiag_sport)},
 			&(struct tcp_end){diag_address(m->idiag_family, m->id.idiag_dst),
@@ -131,14 +144,14 @@ static int on_one(void *userdata, const struct nlmsghdr *message)
 
 int outgoing_each_established(socket_fn fn, void *userdata)
 {
-	return diag_dump(
-		IPPROTO_TCP, STATES, 0, on_one, &(struct visitor){TCP_ESTABLISHED, fn, userdata});
+	return diag_dump(IPPROTO_TCP, STATES, 0, on_one,
+		&(struct visitor){.established = fn, .userdata = userdata});
 }
 
-int outgoing_each_half_closed(socket_fn fn, void *userdata)
+int outgoing_each_half_closed(socket_fn finished, socket_fn peer_finished, void *userdata)
 {
-	return diag_dump(IPPROTO_TCP, 1U << TCP_FIN_WAIT2, 0, on_one,
-		&(struct visitor){TCP_FIN_WAIT2, fn, userdata});
+	return diag_dump(IPPROTO_TCP, 1U << TCP_FIN_WAIT2 | 1U << TCP_CLOSE_WAIT, 0, on_one,
+		&(struct visitor){NULL, finished, peer_finished, userdata});
 }
 
 void outgoing_done(struct outgoing *o)

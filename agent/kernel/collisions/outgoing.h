@@ -40,6 +40,7 @@ typedef void (*socket_fn)(void *userdata, const struct tcp_end *own, const struc
 /* Calls `fn` for each established TCP socket in the calling thread's network namespace. Returns
  * 0 or a negative errno. */
 int outgoing_each_established(socket_fn fn, void *userdata);
-/* Works like outgoing_each_established(), for sockets that their program has shut down for
- * writing but not closed. */
-int outgoing_each_half_closed(socket_fn fn, void *userdata);
+/* Works like outgoing_each_established(), for half-closed sockets that a program still has.
+ * `finished` gets those that it has shut down for writing, and `peer_finished` those that the
+ * peer has. */
+int outgoing_each_half_closed(socket_fn finished, socket_fn peer_finished, void *userdata);
