@@ -31,6 +31,22 @@ static void check_family(struct trace *t)
 	t->stopped = true;
 }
 
+/* IPVS does not fragment IPv6. vipctl shows only one of two twins that work, so both get the note. */
+static void check_datagrams(struct trace *t)
+{
+	const struct why_input *in = t->in;
+	const struct vip *vip = t->object->vip;
+	const struct vip *six =
+		vip->key.address.family == AF_INET6 ? vip : families_twin(in->families, vip);
+
+	if (vip->key.protocol != IPPROTO_UDP || !six ||
+		families_unused(in->families, in->node, in->desired, six))
+		return;
+	why_step(t, SEVERITY_NOTE, "if clients send larger ones, let them use IPv4, or TCP",
+		"%s IPv6, where a datagram above the MTU is lost",
+		vip->name ? "the name leads to" : "the VIP has");
+}
+
 static void check_host(struct trace *t)
 {
 	const char *fix = why_fix_of(t->in, "host-without-pool");
@@ -74,6 +90,7 @@ static const struct check {
 	{"ways", OBJECT_IN_TABLE, why_check_ways},
 	{"sysctls", OBJECT_IN_TABLE, why_check_sysctls},
 	{"name", OBJECT_VIP, why_check_name},
+	{"name", OBJECT_VIP, check_datagrams},
 };
 
 /* "redis.marathon.l4lb.thisdcos.directory:6379", "10.0.0.5:31000 behind ...", a task's id. Caller
