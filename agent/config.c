@@ -368,8 +368,8 @@ static size_t strv_len(char **v)
 	return n;
 }
 
-/* Appends the URLs of `text` to *urls; NULL, or what is wrong. */
-static const char *parse_urls(const char *text, char ***urls)
+/* Appends the URLs of `text` to *urls; NULL, or what is wrong. `of_marathon` chooses the words for that. */
+static const char *parse_urls(const char *text, bool of_marathon, char ***urls)
 {
 	AUTO_FREE char *copy = xstrdup(text);
 	char *save = NULL;
@@ -378,9 +378,11 @@ static const char *parse_urls(const char *text, char ***urls)
 		size_t n = strv_len(*urls), len = strlen(u);
 
 		if (strncmp(u, "http://", 7) != 0 && strncmp(u, "https://", 8) != 0)
-			return "each is a URL such as http://10.0.0.1:5050";
+			return of_marathon ? "each is a URL such as http://10.0.0.1:8080"
+					   : "each is a URL such as http://10.0.0.1:5050";
 		if (memchr(strstr(u, "://") + 3, '@', strcspn(strstr(u, "://") + 3, "/")))
-			return "write names and passwords into auth_basic_file";
+			return of_marathon ? "write names and passwords into marathon_basic_file"
+					   : "write names and passwords into auth_basic_file";
 		while (len && u[len - 1] == '/')
 			u[--len] = '\0';
 		*urls = xrealloc(*urls, n + 2, sizeof(**urls));
@@ -744,17 +746,19 @@ static const char *set_url(char **where, const char *value, const char *error)
 {
 	char **urls = NULL;
 
-	if (!parse_urls(value, &urls) && strv_len(urls) == 1)
+	if (!parse_urls(value, false, &urls) && strv_len(urls) == 1)
 		error = set_string(where, urls[0]);
 	strv_free(urls);
 	return error;
 }
 
-static const char *set_publish(char **where, const char *value)
+static const char *set_publish(const struct key *k, char **where, const char *value)
 {
 	if (strcmp(value, "auto") == 0 || strcmp(value, "no") == 0)
 		return set_string(where, value);
-	return set_url(where, value, "must be auto, no, or the URL of this node's own master");
+	return set_url(where, value,
+		k->offset == AT(publish) ? "must be auto, no, or the URL of this node's own master"
+					 : "must be auto, no, or the URL of this node's Mesos agent");
 }
 
 /* Sets a key from its text. NULL, or what is wrong with it (static text). */
@@ -778,7 +782,7 @@ static const char *key_set(struct config *c, const struct key *k, const char *va
 		return *value == '/' || !*value ? set_string(at, value)
 						: "must be an absolute path, or empty";
 	case KEY_URLS:
-		return parse_urls(value, at);
+		return parse_urls(value, k->offset == AT(marathon), at);
 	case KEY_URL:
 		return set_url(at, value, "must be a URL such as https://ca.example.com/directory");
 	case KEY_AGENT:
@@ -849,7 +853,7 @@ static const char *key_set(struct config *c, const struct key *k, const char *va
 			return "must be auto, state, v1 or subscribe";
 		return set_string(at, value);
 	case KEY_PUBLISH:
-		return set_publish(at, value);
+		return set_publish(k, at, value);
 	case KEY_KERNEL:
 		if (strcmp(value, "ipvs") != 0 && strcmp(value, "none") != 0)
 			return "must be ipvs or none";

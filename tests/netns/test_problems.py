@@ -296,3 +296,21 @@ def test_a_node_that_only_udp_reaches_is_named(cluster):
     finally:
         blocked.run("nft delete table inet blocked")
     wait_until(lambda: observer.status()["cluster"]["ok"] == 2, "it is over", 180, 1)
+
+
+def test_a_name_with_both_protocols(cluster):
+    """`status` names it once. `why` tells that IPv6 loses large datagrams, while the name leads there."""
+    def notes():
+        return [o["protocol"] for o in node.api("/v1/why?q=dns") for step in o["steps"] if "MTU" in step["text"]]
+
+    node = cluster.nodes[0]
+    prepare(cluster)
+    offer(node, "dns", "[a]\nvip = dns:53\n[b]\nvip = dns:53\nprotocol = udp\n")
+    start(node, ipv6=None, dns_listen="")
+    wait_until(lambda: "VIPs are down" in node.status()["summary"], "both are down")
+    assert "2 of 2 VIPs are down: dns.vip.internal:53 (TCP and UDP)" in node.status()["summary"]
+    node.spawn("four", [sys.executable, "-c", HOLDER, node.address, "53"])
+    wait_until(lambda: "unused" in [v["verdict"] for v in node.api("/v1/table")], "the name leads only to IPv4")
+    assert notes() == []
+    node.spawn("six", [sys.executable, "-c", HOLDER.replace("AF_INET", "AF_INET6"), node.address6, "53"])
+    wait_until(lambda: notes() == ["udp", "udp"], "both twins have the note")

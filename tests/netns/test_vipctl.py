@@ -297,6 +297,9 @@ def test_a_narrow_terminal_cuts_names_not_addresses(overlay, node):
     lines = shown.stdout.splitlines()
     assert len(lines) == 3, (shown.returncode, lines, node.process.poll())
     assert "..." in lines[1] and f"{node.address}:8080" in lines[1], lines
+    longest = max(len(line) for line in on_terminal(node, "backends", columns=300).stdout.splitlines())
+    narrow = on_terminal(node, "backends", columns=longest - 109).stdout.splitlines()[1]
+    assert narrow.count("...") == 1 and " a-task-... " in narrow + " ", "the task's name is cut first"
     others = {"flush", "graph", "keygen", "dashboard", "table", "watch", "events", "offer", "withdraw"}
     # Those that drain come last: after them, "why" names the task.
     for command in sorted(set(commands()) - others, key=("drain", "goodbye").__contains__):

@@ -124,6 +124,20 @@ static void test_errors_name_line(void **state)
 		"0.0.0.0 or ::\n");
 }
 
+static void test_errors_about_urls_fit_their_key(void **state)
+{
+	static const char *const cases[][2] = {{"masters = http://a:b@c", "into auth_basic_file"},
+		{"marathon = http://a:b@c", "into marathon_basic_file"}, {"marathon = c", ":8080"},
+		{"publish = c", "own master"}, {"mesos_agent = c", "Mesos agent"}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		AUTO_FREE char *text = xasprintf("[vipd]\n%s\n", cases[i][0]);
+		AUTO_FREE char *errors = read_text(text, NULL);
+
+		assert_non_null(strstr(errors, cases[i][1]));
+	}
+}
+
 static void test_masquerade(void **state)
 {
 	static const struct {
@@ -451,6 +465,7 @@ int main(void)
 		cmocka_unit_test(test_values),
 		cmocka_unit_test(test_contacts),
 		cmocka_unit_test(test_errors_name_line),
+		cmocka_unit_test(test_errors_about_urls_fit_their_key),
 		cmocka_unit_test(test_masquerade),
 		cmocka_unit_test(test_close_public),
 		cmocka_unit_test(test_all_errors_are_told),

@@ -21,7 +21,7 @@ struct columns {
 	size_t n_columns, n_cells, allocated;
 	struct cell *cells;
 	bool *may_cut;
-	unsigned int may_hide; /* a bit for each */
+	unsigned int may_hide, cut_first; /* a bit for each */
 };
 
 static void push(struct columns *c, char *text, enum style style)
@@ -53,6 +53,11 @@ struct columns *columns_new(size_t n, const char *const *headings)
 void columns_may_cut(struct columns *c, size_t k)
 {
 	c->may_cut[k] = true;
+}
+
+void columns_cut_first(struct columns *c, size_t k)
+{
+	c->cut_first |= 1U << k;
 }
 
 void columns_may_hide(struct columns *c, size_t k)
@@ -105,6 +110,9 @@ static void cut(const struct columns *c, int *widths, int room)
 
 	for (size_t k = 0; k < c->n_columns; k++)
 		total += widths[k];
+	for (size_t k = 0; k < c->n_columns; k++)
+		for (; c->cut_first >> k & 1 && total > room && widths[k] > CUT_MIN; total--)
+			widths[k]--;
 	while (total > room) {
 		size_t widest = c->n_columns;
 

@@ -15,6 +15,8 @@ struct columns;
 struct columns *columns_new(size_t n, const char *const *headings);
 /* Column k (from 0) may be cut: long names, not addresses. */
 void columns_may_cut(struct columns *c, size_t k);
+/* It is cut as far as it can be before any other is. */
+void columns_cut_first(struct columns *c, size_t k);
 /* It may be left out if cutting is not enough; the last such column first. */
 void columns_may_hide(struct columns *c, size_t k);
 /* Adds the next cell, left to right, then the next row; copies the text. */

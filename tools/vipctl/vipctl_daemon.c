@@ -600,6 +600,8 @@ static void show_backends(json_object *backends, json_object *draining)
 		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", tasks ? "TASK" : "DETAIL", "DETAIL"};
 	struct columns *c = backend_columns(7 + tasks, headings);
 
+	if (tasks)
+		columns_cut_first(c, 6);
 	for (int i = 0; i < 2; i++)
 		FOR_ITEMS (b, i ? draining : backends) {
 			add_backend(c, b);
@@ -783,6 +785,7 @@ static int show_flat(json_object *flat)
 		return 0;
 	}
 	c = backend_columns(ARRAY_SIZE(headings), headings);
+	columns_cut_first(c, 7);
 	FOR_ITEMS (b, flat) {
 		const char *vip = get_text(b, "vip", "?");
 

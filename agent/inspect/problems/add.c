@@ -49,14 +49,32 @@ const char *problem_name(struct problems *to, const char *object)
 	return problem_copy(to, liveness_name(to->hosts, &address, port, name));
 }
 
+static size_t count_named(const struct problem *group, size_t n, const char *object)
+{
+	size_t n_named = 0;
+
+	for (size_t i = 0; i < n; i++)
+		n_named += strcmp(group->objects[i], object) == 0;
+	return n_named;
+}
+
 const char *problem_names(struct problems *to, const struct problem *group)
 {
 	const char *names = "";
+	size_t n_shown = 0;
 
-	for (size_t i = 0; i < group->n_objects && i <= NAMES_SHOWN; i++)
-		names = arena_printf(to->arena, "%s%s%s", names, i ? ", " : "",
-			i < NAMES_SHOWN ? problem_name(to, group->objects[i]) : "...");
-	return names;
+	for (size_t i = 0; i < group->n_objects; i++) {
+		const char *object = group->objects[i];
+		bool both = group->of_vips && count_named(group, group->n_objects, object) > 1;
+
+		if (count_named(group, i, object))
+			continue;
+		if (n_shown++ == NAMES_SHOWN)
+			return arena_printf(to->arena, "%s, ...", names);
+		names = arena_printf(to->arena, "%s%s%s%s", names, i ? ", " : "",
+			problem_name(to, object), both ? " (TCP and UDP)" : "");
+	}
+	return group->n_all > group->n_objects ? arena_printf(to->arena, "%s, ...", names) : names;
 }
 
 struct problem *problem_add_group(

@@ -59,6 +59,7 @@ struct problem {
 	/* The problem concerns `n_all` objects, of which `objects` names `n_objects`. */
 	size_t n_objects, n_all;
 	const char *objects[PROBLEM_OBJECTS_MAX];
+	bool of_vips; /* The objects are VIPs, so two with one name differ in their protocol. */
 	struct culprits culprits; /* Only the kinds with PROBLEM_ANYWHERE have culprits. */
 };
 
