@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The manual has small cells in tables and a limit of words, and each time in a guide agrees with times.md.
+Only the upgrade notes describe earlier releases.
 
     check_manual.py SOURCE_ROOT
 
@@ -28,6 +29,14 @@ OTHER_TIMES = {
     "docs/start/one-machine.md": ["takes five minutes"],
 }
 OUTAGE_TITLE = "first five minutes"
+
+UPGRADES_PAGE = "docs/reference/upgrades.md"
+PAGES_OF_THE_PAST = {UPGRADES_PAGE, "docs/dev/releases.md"}
+# No command repeats this comparison, so it says which release it measured.
+SECTIONS_OF_THE_PAST = {"docs/dev/benchmarks.md": "Beside dcos-l4lb"}
+OLDER_PROGRAM = r"\bolder\s+vip(?:d|ctl)\b"
+# Pages for contributors may have these words, because the tests run earlier releases.
+EARLIER_RELEASE = r"\b(?:earlier|former|old|older|previous)\s+releases?\b"
 
 NUMBERS = {"half a": Fraction(1, 2), "half an": Fraction(1, 2), "a": 1, "an": 1, "one": 1, "two": 2, "three": 3,
            "four": 4, "five": 5, "six": 6, "seven": 7, "eight": 8, "nine": 9, "ten": 10, "eleven": 11, "twelve": 12,
@@ -91,7 +100,31 @@ def unlinked_times(prose, allowed):
             yield line_of(time), f"'{words}' needs a link to its row in {TIMES_PAGE}"
 
 
+def earlier_releases(root):
+    """A pattern for the number of each release but the newest, and for each recorded commit."""
+    numbers = re.findall(r"^vipd \((.*?)\)", (root / "debian/changelog").read_text(), re.M)[1:]
+    commits = [folder.name for folder in root.glob("tests/releases/*") if folder.is_dir()]
+    return "|".join([*(rf"(?<![\d.]){re.escape(number)}(?!\.?\d)" for number in numbers), *commits, OLDER_PROGRAM])
+
+
+def mentions_of_the_past(root):
+    releases = earlier_releases(root)
+    man_pages = [*root.glob("agent/*.[158]"), *root.glob("tools/**/*.[158]")]
+    for page in sorted([*root.glob("*.md"), *root.glob("tests/*.md"), *root.glob("docs/**/*.md"), *man_pages]):
+        name, text = str(page.relative_to(root)), page.read_text()
+        if name in PAGES_OF_THE_PAST:
+            continue
+        if name in SECTIONS_OF_THE_PAST:
+            text = blank(rf"(?ms)^## {SECTIONS_OF_THE_PAST[name]}$.*?(?=\n## |\Z)", text)
+        in_manual = name.startswith("docs/") and not name.startswith("docs/dev/")
+        is_for_users = in_manual or page in man_pages or name == "docs/dev/failure-cases.md"
+        for found in re.finditer(f"{releases}|{EARLIER_RELEASE}" if is_for_users else releases, text, re.I):
+            words = " ".join(found[0].split())
+            yield f"{name}:{line_of(found)}: '{words}' is of the past, which belongs in {UPGRADES_PAGE}"
+
+
 def check(root):
+    yield from mentions_of_the_past(root)
     guide_words = 0
     rows = list(rows_of((root / TIMES_PAGE).read_text()))
     for page in sorted([*root.glob("*.md"), *root.glob("docs/**/*.md")]):

@@ -23,7 +23,9 @@ def test_output_is_compared(shown, missing):
 
 def assert_manual(root, pages, problem):
     """check_manual.py reports this problem for these pages of docs/, or none if `problem` is empty."""
-    for name, text in {"README.md": "Manual", "../ARCHITECTURE.md": "Map", "reference/times.md": "", **pages}.items():
+    others = {"README.md": "Manual", "../ARCHITECTURE.md": "Map", "reference/times.md": "",
+              "../debian/changelog": "vipd (0.10.0)\nvipd (0.9.0)\n", "../tests/releases/35ee725/offers.txt": ""}
+    for name, text in {**others, **pages}.items():
         (root / "docs" / name).parent.mkdir(parents=True, exist_ok=True)
         (root / "docs" / name).write_text(text)
     done = subprocess.run([sys.executable, REPO / "tests/golden/check_manual.py", root], text=True, capture_output=True)
@@ -43,6 +45,21 @@ def assert_manual(root, pages, problem):
     ("start/a.md", "`up 15 s`\n```\nup 15 s\n```", ""),
     ("start/a.md", "word " * 28000, "has 28001 words")], ids=range(11))
 def test_limits(tmp_path, page, text, problem):
+    assert_manual(tmp_path, {page: text}, problem)
+
+
+@pytest.mark.parametrize("page, text, problem", [
+    ("start/a.md", "vipd_0.10.0_amd64.deb, 10.0.9.0/24, 0.9.0.1 and libmicrohttpd 0.9.72", ""),
+    ("start/a.md", "\nThat is so since 0.9.0.", "docs/start/a.md:2: '0.9.0' is of the past"),
+    ("start/a.md", "Nodes of an earlier\nrelease ignore it.", "'earlier release' is of the past"),
+    ("../README.md", "Standbys with an older vipd", "'older vipd' is of the past"),
+    ("../agent/vipd.8", "Versions before 0.9.0", "agent/vipd.8:1: '0.9.0'"),
+    ("dev/a.md", "The commit 35ee725", "'35ee725' is of the past"),
+    ("dev/a.md", "The test builds an earlier release.", ""),
+    ("reference/upgrades.md", "0.9.0", ""),
+    ("dev/benchmarks.md", "## Beside dcos-l4lb\n0.9.0\n## Pools\n", ""),
+    ("dev/benchmarks.md", "## Beside dcos-l4lb\n\n## Pools\n0.9.0", "benchmarks.md:4: '0.9.0'")], ids=range(10))
+def test_only_the_upgrade_notes_have_the_past(tmp_path, page, text, problem):
     assert_manual(tmp_path, {page: text}, problem)
 
 
