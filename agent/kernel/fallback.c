@@ -16,7 +16,6 @@ static const struct state_format format = {.head = HEAD,
 	.loss = "after a boot, packets take the public link until the cluster's link is up"};
 
 struct search {
-	/* If `node` is NULL, the search collects the networks of all routes. */
 	const struct node *node;
 	const struct vip_table *table;
 	struct networks found;
@@ -56,28 +55,37 @@ static void take_route(void *userdata, const struct fib_route *route)
 	struct search *s = userdata;
 	const struct prefix p = {route->network, route->length};
 
-	if (!s->node ||
-		(node_is_private(&p.address) &&
-			((route->direct && s->found.n < NETWORKS_MAX) ||
-				prefix_covers(&p, &s->node->address) ||
-				prefix_covers(&p, &s->node->address6) || has_other_hosts(s, &p))))
+	if (node_is_private(&p.address) &&
+		((route->direct && s->found.n < NETWORKS_MAX) ||
+			prefix_covers(&p, &s->node->address) ||
+			prefix_covers(&p, &s->node->address6) || has_other_hosts(s, &p)))
 		add_network(&s->found, &p);
 }
 
-/*
- * Collects the cluster's networks from the routes of the node's interface. If s->node is NULL, collects the networks
- * that vipd's routing rules already keep off the default route instead.
- */
-static void read_networks(struct search *s)
+/* Collects the cluster's networks from the routes of the node's interface. */
+static void find_cluster_networks(struct search *s)
 {
-	static const uint8_t families[] = {AF_INET, AF_INET6};
-	int link = s->node ? (int)if_nametoindex(s->node->link) : 0;
+	int link = (int)if_nametoindex(s->node->link);
 
-	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
-		if (!s->node)
-			(void)fib_each_fallback(families[i], take_route, s);
-		else if (link)
-			(void)fib_each_network_of(link, families[i], take_route, s);
+	if (!link)
+		return;
+	(void)fib_each_network_of(link, AF_INET, take_route, s);
+	(void)fib_each_network_of(link, AF_INET6, take_route, s);
+}
+
+static void take_rule(void *networks, const struct fib_route *rule)
+{
+	add_network(networks, &(struct prefix){rule->network, rule->length});
+}
+
+/* Returns the networks that vipd's routing rules keep off the default route now. The caller frees the list. */
+static struct networks read_installed(void)
+{
+	struct networks all = {0};
+
+	(void)fib_each_fallback(AF_INET, take_rule, &all);
+	(void)fib_each_fallback(AF_INET6, take_rule, &all);
+	return all;
 }
 
 /*
@@ -86,19 +94,18 @@ static void read_networks(struct search *s)
  */
 static int set_all(const struct networks *wanted)
 {
-	struct search old = {0};
+	const struct networks old = read_installed();
 	int r = 0;
 
-	read_networks(&old);
 	for (size_t i = 0; i < wanted->n && r == 0; i++)
 		r = fib_set_fallback(&wanted->list[i].address, wanted->list[i].length, true);
-	for (size_t i = 0; i < old.found.n; i++) {
-		const struct prefix *p = &old.found.list[i];
+	for (size_t i = 0; i < old.n; i++) {
+		const struct prefix *p = &old.list[i];
 
 		if (!has_network(wanted, p))
 			r = fib_set_fallback(&p->address, p->length, false) ?: r;
 	}
-	free(old.found.list);
+	free(old.list);
 	return r;
 }
 
@@ -149,7 +156,7 @@ void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct
 
 	if (!f->file)
 		return;
-	read_networks(&s);
+	find_cluster_networks(&s);
 	/* Keep known networks that contain other nodes, because an interface can come up again without their routes. */
 	for (size_t i = 0; s.found.n && i < f->networks.n; i++)
 		if (!table || has_other_hosts(&s, &f->networks.list[i]))
@@ -163,7 +170,7 @@ void fallbacks_open(struct fallbacks *f, const char *state_dir, bool are_wanted)
 {
 	AUTO_FREE char *path = xasprintf("%s/networks", state_dir);
 	AUTO_CONTENT struct state_content c = {0};
-	struct search s = {0};
+	struct networks known = {0};
 	struct prefix p;
 	char *rest;
 
@@ -174,11 +181,11 @@ void fallbacks_open(struct fallbacks *f, const char *state_dir, bool are_wanted)
 	f->file = state_file_new(&format, path);
 	rest = state_file_read(f->file, &c) ? strchr(c.bytes, '\n') : NULL;
 	if (!rest)
-		read_networks(&s);
+		known = read_installed();
 	while (rest)
 		if (prefix_parse(strsep(&rest, "\n"), &p) == 0)
-			add_network(&s.found, &p);
-	f->networks = s.found;
+			add_network(&known, &p);
+	f->networks = known;
 	apply(f);
 }
 
