@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Why links to other nodes could not be opened: the last failure for each address that this node has called. Its size is
- * fixed, and a stranger who calls this node adds nothing to it. Pure: times are arguments.
+ * fixed, and a caller without the key adds nothing to it. Pure: times are arguments.
  */
 #include "agent/base/util.h"
 #include "ipvs/model.h"

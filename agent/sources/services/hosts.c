@@ -180,7 +180,7 @@ static void note_return(
 }
 
 /* Returns whether a host that was listed as up answers without its vipd, after a silence as long as a death. A node that
- * is cut off reaches no verdicts, so that is all that it sees of a reboot, or of a stranger at the address. */
+ * is cut off reaches no verdicts, so that is all that it sees of a reboot, or of another machine at the address. */
 static bool returns_unjudged(const struct hosts *h, const struct overlay_node *node)
 {
 	nsec_t enough = MAX(liveness_dead_confirm(h->liveness), UNJUDGED_SILENCE_MIN);

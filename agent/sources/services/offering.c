@@ -102,10 +102,10 @@ static void add_at(struct maker *g, const struct offered *o, const struct offer 
  * that check has passed. */
 static enum weight_reason weight_reason(const struct offering_node *from, const struct offered *o)
 {
-	bool may_be_stranger = from->left && !o->options.elsewhere;
+	bool may_be_replaced = from->left && !o->options.elsewhere;
 	/* A database primary's last successful check does not count if its host may have rebooted or been replaced: the
 	 * server may be a replica now. For other services, agent/readiness handles that case. */
-	bool lapsed = o->options.primary && (from->lapsed || may_be_stranger);
+	bool lapsed = o->options.primary && (from->lapsed || may_be_replaced);
 
 	switch (o->state) {
 	case OFFERED_UNCHECKED:
