@@ -13,7 +13,7 @@ import struct
 from bare_hosts import DATABASE, FIRST_PAGE, WEBSITE, Lan, Shop, bare_hosts
 from cluster import ip, wait_until
 from namespace import inside
-from reader import PATIENCE, Reader, section, steps
+from reader import PATIENCE, Reader
 
 ETH_P_ALL = 3
 
@@ -86,8 +86,6 @@ def test_from_bare_hosts_to_https():
         reader.follow(*DATABASE)
         reader.follow(*WEBSITE)
         reader.follow("docs/outside/outside.md", "A VIP for machines without vipd")
-        for step in steps(section("README.md", "On plain hosts")):
-            assert reader.has_seen(step), step
 
         assert hosts[1].run("getent hosts mirror").stdout.startswith("192.0.2.7")
         own = hosts[2].node

@@ -13,6 +13,6 @@ def environment():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", ["first_page", "mesos_page", "outage_page", "security_page"])
+@pytest.mark.parametrize("page", ["readme_page", "first_page", "mesos_page", "outage_page", "security_page"])
 def test_the_manual_is_right(environment, page):
     run_in_guest(f"tests/systems/{page}_scenario.py", **environment)
