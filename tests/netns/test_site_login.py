@@ -85,6 +85,7 @@ def check_leading_slashes(sites):
         for host, target in [("h0", "/hook//orders?a=//b"), ("h1", "/hook//orders?a=//b"),
                              ("open", "///hook//orders?a=//b")]:
             assert sites.seen(f"https://{host}.example.com///hook//orders?a=//b", *method)["target"] == target
+    assert sites.seen("https://h0.example.com/%2F/%2fhook/a%2fb")["target"] == "/hook/a%2fb"
     assert sites.curl("https://h0.example.com//orders").status == 401
 
 
@@ -171,14 +172,16 @@ def test_a_node_that_misses_a_new_guard_is_named():
         sites.vipctl(*port)
         sites.expose("web:8080", SHOP)
         sites.expose("web:8080", "closed.example.com", "--login=ann", input=PASSWORD)
+        sites.expose("web:8080", "closed.example.com/hook", "--login=none")
         second.stop_vipd()
         sites.expose("web:8080", "closed.example.com", "--access-log")
         sites.expose("web:8080", SHOP, "--access-log")
 
         said = sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD, status=1)
-        assert f"{second.address} still serves version 2" in said and f"{SHOP} may be open to everybody there" in said
+        assert f"{second.address} still serves version 3" in said and f"{SHOP} may be open to everybody there" in said
         assert f"{sites.public.address} still" not in said and "Visitors log in" not in said
         assert [sites.curl("/", at=n).status for n in (sites.public, second)] == [401, 200]
+        assert "closed.example.com/hook may be open" in sites.vipctl("unexpose", "closed.example.com/hook", status=1)
         said = sites.vipctl(*port, "--allow=192.0.2.0/24", status=1)
         assert f"{second.address} still serves version 1" in said and "is open to everybody there" in said
 

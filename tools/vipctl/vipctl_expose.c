@@ -291,14 +291,24 @@ static void print_result(const struct change *c, bool taken_back, const char *ur
 	print_json(o);
 }
 
-/* Calls expose_wait_guarded() for a TCP port as it is stored, with an --allow that it has kept. */
-static bool wait_guarded_port(const struct change *c)
+/*
+ * Calls expose_wait_guarded() with the options that the request's entrance has now. A TCP port may have kept an --allow,
+ * and a path that was removed has those of the site that contains it.
+ */
+static bool wait_guarded(const struct change *c)
 {
 	CLEANUP(exposure_done) struct exposure stored = {0};
-	const struct entrance *e = &c->request->entrance;
+	struct entrance e = c->request->entrance;
+	const struct entrance *serving;
 
+	if (!e.host)
+		return true;
 	(void)exposure_read(get(c->pool, "document"), &stored);
-	return expose_wait_guarded(c->options, c->pool, c->before, exposure_find(&stored, e) ?: e);
+	serving = exposure_find(&stored, &e) ?: exposure_find_above(&stored, &e);
+	if (!serving)
+		return true;
+	e.options = serving->options;
+	return expose_wait_guarded(c->options, c->pool, c->before, &e);
 }
 
 /* Carries out any request other than `expose --https`, and returns the exit status. */
@@ -314,7 +324,7 @@ static int run_request(const struct options *o, const struct expose_request *r)
 	status = c.pool ? tell_missing(c.pool, get_int(c.pool, "version")) : 0;
 	ready = !status && (!r->address || expose_wait_address(o, get_text(c.pool, "name", "?")));
 	taken_back = !ready && take_back(&c);
-	if (!taken_back && r->action == REQUEST_EXPOSE && !wait_guarded_port(&c)) {
+	if (!taken_back && !wait_guarded(&c)) {
 		ready = false;
 		status = STATUS_FAILED;
 	}

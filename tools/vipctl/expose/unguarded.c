@@ -82,8 +82,9 @@ static void tell_node(json_object *pool, json_object *instance, const struct wan
 	tell_lines("warning: %s still serves version %" PRIu64 " of pool %s, so %s %s.", node,
 		pool_report_read(instance).version, name, entrance, states[access]);
 	if (get_bool(instance, "silent"))
-		tell_lines(
-			"vipd on %s does not answer. Start it, or stop vipd-ingress there.", node);
+		tell_lines("vipd on %s does not answer. Start it. If you cannot, stop vipd-ingress "
+			   "there, which closes all its ports.",
+			node);
 	else
 		tell_lines("vipctl pool status %s says why.", name);
 }
