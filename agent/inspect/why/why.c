@@ -42,7 +42,7 @@ static void check_datagrams(struct trace *t)
 	if (vip->key.protocol != IPPROTO_UDP || !six ||
 		families_unused(in->families, in->node, in->desired, six))
 		return;
-	why_step(t, SEVERITY_NOTE, "if clients send larger ones, let them use IPv4, or TCP",
+	why_step(t, SEVERITY_NOTE, "for larger ones use TCP, or let the server listen only by IPv4",
 		"%s IPv6, where a datagram above the MTU is lost",
 		vip->name ? "the name leads to" : "the VIP has");
 }
