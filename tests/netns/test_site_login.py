@@ -163,7 +163,8 @@ def test_a_certificate_is_ordered_and_renewed():
         assert sites.curl("/", "-k").status == 401
 
 
-def test_a_node_that_misses_a_new_guard_is_named():
+@pytest.mark.parametrize("all_commands", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_node_that_misses_a_new_guard_is_named(all_commands):
     with Cluster(nodes=3) as cluster:
         sites = world.Sites(cluster).start()
         second = sites.add_public(cluster.nodes[2]).public
@@ -176,14 +177,29 @@ def test_a_node_that_misses_a_new_guard_is_named():
         second.stop_vipd()
         sites.expose("web:8080", "closed.example.com", "--access-log")
         sites.expose("web:8080", SHOP, "--access-log")
+        sites.expose("web:8080", "closed.example.com")
 
         said = sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD, status=1)
         assert f"{second.address} still serves version 3" in said and f"{SHOP} may be open to everybody there" in said
         assert f"{sites.public.address} still" not in said and "Visitors log in" not in said
         assert [sites.curl("/", at=n).status for n in (sites.public, second)] == [401, 200]
-        assert "closed.example.com/hook may be open" in sites.vipctl("unexpose", "closed.example.com/hook", status=1)
-        said = sites.vipctl(*port, "--allow=192.0.2.0/24", status=1)
-        assert f"{second.address} still serves version 1" in said and "is open to everybody there" in said
+        if all_commands:
+            said = sites.vipctl("unexpose", "closed.example.com/hook", status=1)
+            assert "closed.example.com/hook may be open" in said
+            said = sites.vipctl(*port, "--allow=192.0.2.0/24", status=1)
+            assert f"{second.address} still serves version 1" in said and "is open to everybody there" in said
+
+
+@pytest.mark.long
+def test_a_drained_node_fails_no_login():
+    with Cluster(nodes=3) as cluster:
+        sites = world.Sites(cluster).start()
+        second = sites.add_public(cluster.nodes[2]).public
+        sites.run_app("web", 8080)
+        sites.expose("web:8080", SHOP)
+        sites.vipctl("drain", node=second)
+        sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD)
+        assert sites.curl("/", at=second).status in (0, 401)
 
 
 @pytest.mark.quick

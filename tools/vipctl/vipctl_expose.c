@@ -308,7 +308,7 @@ static bool wait_guarded(const struct change *c)
 	if (!serving)
 		return true;
 	e.options = serving->options;
-	return expose_wait_guarded(c->options, c->pool, c->before, &e);
+	return expose_wait_guarded(c->options, c->pool, c->before, &e, &c->request->entrance);
 }
 
 /* Carries out any request other than `expose --https`, and returns the exit status. */
@@ -403,7 +403,7 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 		tell_lines("%s will work as soon as that VIP exists", url);
 	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
 	taken_back = !ready && take_back(&c);
-	ready &= taken_back || expose_wait_guarded(o, c.pool, c.before, e);
+	ready &= taken_back || expose_wait_guarded(o, c.pool, c.before, e, &r->entrance);
 	if (taken_back && r->entrance.options.login.user)
 		tell_lines(
 			"warning: --login was taken back, too, so access to %s is as it was", url);

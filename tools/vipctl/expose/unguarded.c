@@ -9,8 +9,8 @@
 #include "tools/vipctl/distance.h"
 #include "tools/vipctl/pool_state.h"
 
-/* How long to wait for a node that lags. HAProxy may have to wait 3 s between two reloads. */
-#define PATIENCE (5 * NSEC_PER_SEC)
+/* How long to wait for a node that lags. One that is giving the pool up serves its last version for 12 s. */
+#define PATIENCE (15 * NSEC_PER_SEC)
 #define INTERVAL_US 200000
 
 /* How a node treats the clients of an entrance that has --login or --allow. */
@@ -89,8 +89,8 @@ static void tell_node(json_object *pool, json_object *instance, const struct wan
 		tell_lines("vipctl pool status %s says why.", name);
 }
 
-bool expose_wait_guarded(
-	const struct options *o, json_object *pool, json_object *before, const struct entrance *e)
+bool expose_wait_guarded(const struct options *o, json_object *pool, json_object *before,
+	const struct entrance *e, const struct entrance *typed)
 {
 	const struct wanted w = {e, (uint64_t)get_int(pool, "version"),
 		(uint64_t)get_int(before, "version"), access_in(before, e)};
@@ -98,7 +98,9 @@ bool expose_wait_guarded(
 	nsec_t deadline = now_ns() + PATIENCE;
 	AUTO_JSON json_object *latest = json_object_get(pool);
 
-	while (is_guarded(e) && !all_guard(latest, &w)) {
+	if (!is_guarded(e) || (!is_guarded(typed) && w.access_before == ACCESS_GUARDED))
+		return true;
+	while (!all_guard(latest, &w)) {
 		AUTO_JSON json_object *pools = NULL;
 
 		if (distance_is_overdue(o->socket, deadline) || ask_pools(o, true, &pools) != 0) {

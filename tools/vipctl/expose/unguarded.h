@@ -10,7 +10,8 @@
 /*
  * Waits until no node serves `e` without its --login and --allow, and returns whether that is so. Otherwise it prints a
  * warning for each such node. `pool` and `before` are items of GET /v1/pools, after and before the command's change.
- * `before` may be NULL.
+ * `before` may be NULL. `typed` is the entrance as the command gave it: a command that neither names nor changes these
+ * options does not wait.
  */
-bool expose_wait_guarded(
-	const struct options *o, json_object *pool, json_object *before, const struct entrance *e);
+bool expose_wait_guarded(const struct options *o, json_object *pool, json_object *before,
+	const struct entrance *e, const struct entrance *typed);
