@@ -4,6 +4,7 @@
 #include "agent/base/array.h"
 #include "agent/base/loop.h"
 #include "agent/kernel/collisions/outgoing.h"
+#include "agent/kernel/shares.h"
 #include "agent/kernel/sysctl.h"
 #include "ipvs/tickle.h"
 
@@ -22,6 +23,11 @@
 #define RENEWALS_MAX 4096
 /* The most sockets of one kind that are listed. It is larger, because not all of them lead to a VIP. */
 #define LISTED_MAX (4 * RENEWALS_MAX)
+/*
+ * The most connections to one VIP that are renewed after the server has finished. Leaked ones would never go away, and
+ * keep IPVS from using a new backend. This many weigh as much as one open connection.
+ */
+#define FINISHED_PER_VIP WLC_OPEN_COST
 
 struct sockets {
 	size_t n;
@@ -55,9 +61,34 @@ static void on_peer_finished(void *userdata, const struct tcp_end *own, const st
 	add(&((struct half_closed *)userdata)->server_finished, own, peer);
 }
 
+static int by_vip(const void *first, const void *second)
+{
+	const struct vip_connection *a = first, *b = second;
+
+	return tcp_end_cmp(&a->vip, &b->vip) ?: tcp_end_cmp(&a->client, &b->client);
+}
+
+/* Keeps the first FINISHED_PER_VIP sockets of each VIP, in an order that is the same each time. */
+static void thin_out(struct sockets *s)
+{
+	size_t n_kept = 0;
+
+	if (s->n)
+		qsort(s->list, s->n, sizeof(*s->list), by_vip);
+	for (size_t i = 0; i < s->n; i++)
+		if (n_kept < FINISHED_PER_VIP ||
+			tcp_end_cmp(&s->list[n_kept - FINISHED_PER_VIP].vip, &s->list[i].vip) != 0)
+			s->list[n_kept++] = s->list[i];
+	s->n = n_kept;
+}
+
 static int look(struct audit *a, struct kernel *kernel)
 {
-	return outgoing_each_half_closed(on_finished, on_peer_finished, a->userdata);
+	struct half_closed *h = a->userdata;
+	int r = outgoing_each_half_closed(on_finished, on_peer_finished, h);
+
+	thin_out(&h->server_finished);
+	return r;
 }
 
 /*

@@ -42,3 +42,23 @@ def test_data_comes_after_a_long_silence(cluster, quiet):
         for finished, other in ends:
             other.sendall(b"!")
             assert finished.recv(1) == b"!"
+
+
+def test_leaked_sockets_do_not_stay_counted(cluster):
+    """Nor do they take the place of the connections to another VIP."""
+    node, far = cluster.nodes
+    paper = Paper(node.dir / "tasks.json")
+    offer(paper, node, far, 7000)
+    options = {**paper.options, "masquerade": "yes" if has_iptables() else "no"}
+    node.start_vipd(**options)
+    wait_programmed(paper, node)
+    with Sockets() as s:
+        server = s.listen(far, 7000)
+        leaked = [s.connect(node, FAR, 80, server) for _ in range(300)]
+        leaked.append(s.connect(node, SIX, 80, s.listen(far, 7002)))
+        node.stop_vipd()
+        for c in leaked:
+            c.server.shutdown(socket.SHUT_WR)
+        wait_until(lambda: len(left := seconds_left(node, "FIN_WAIT")) == 301 and max(left) <= 116, "the entries age")
+        node.start_vipd(**options)
+        wait_until(lambda: sum(left > 116 for left in seconds_left(node, "FIN_WAIT")) == 257, "256 + 1 are renewed")
