@@ -21,6 +21,14 @@ from port import PORT
 hosts = database_hosts.hosts
 
 NO_LOGIN = "unsure: no login: "
+# It closes each connection after so many seconds. Unless these are 0, some client is always connected.
+DEAD_PROXY = """import socket, sys, threading
+server, seconds = socket.create_server(("", 6380)), float(sys.argv[1])
+client = seconds and (socket.create_connection(("127.0.0.1", 6380)), server.accept())
+print("listens", flush=True)
+while True:
+    threading.Timer(seconds, server.accept()[0].close).start()
+"""
 
 
 def make_certificate(host):
@@ -317,10 +325,11 @@ def test_a_full_redis_with_tls(hosts):
         redis.processes[a].kill()
     assert a.answer(*check) == f"broken: {a.address} port 6380: Connection refused"
 
-    a.spawn("proxy", [sys.executable, "-c", "import socket\ns = socket.create_server(('', 6380))\n"
-                                            "while True: s.accept()[0].close()"])
-    wait_until(lambda: a.run("ss -Hltn sport 6380").stdout, "a proxy listens in front of the dead Redis")
-    assert {a.answer(*check).split(":")[0] for _ in range(5)} == {"broken"}
+    for seconds in 0, 1.5:
+        proxy = a.spawn(f"proxy-{seconds}", [sys.executable, "-c", DEAD_PROXY, seconds])
+        wait_until(lambda: "listens" in proxy.output(), "a proxy stands in front of the dead Redis")
+        assert a.answer(*check).startswith("broken")
+        proxy.kill()
 
 
 @needs(Redis)

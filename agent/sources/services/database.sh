@@ -332,14 +332,16 @@ redis_replica() {
 }
 
 # With TLS, a full Redis closes the connection before the handshake, and redis-cli usually dies of SIGPIPE. A proxy in front of
-# a dead Redis does the same, but has no clients.
+# a dead Redis closes it, too. But that proxy either has no clients, or holds each connection while it tries again.
 is_full_with_tls() {
 	uses_tls && [ -n "$own" ] || return
 	case $said in
 	'' | *'SSL_connect failed: '*[Rr]eset* | *'SSL_connect failed: '*'unexpected eof'*) ;;
 	*) return 1 ;;
 	esac
-	grep -Esq "^ *[0-9]+: [0-9A-F]+:$(printf %04X "$port") [0-9A-F:]+ 01 " /proc/net/tcp /proc/net/tcp6
+	grep -Esq "^ *[0-9]+: [0-9A-F]+:$(printf %04X "$port") [0-9A-F:]+ 01 " /proc/net/tcp /proc/net/tcp6 || return
+	(exec_redis_cli '' '' 0.8 -h "$host" -p "$port" ping) >/dev/null 2>&1
+	[ $? != 124 ]
 }
 
 # Returns if it is a master, or with $busy or $refusal set if it does not tell.
