@@ -41,7 +41,8 @@ def start(cluster: Hosts) -> Any:
     for number, host in enumerate(hosts, 1):
         host.spawn(f"web-{host.name}", [HELLOWORLD, "-listen", ":8080", "-host", host.address, "-say-string", "web"])
         host.start_vipd(host_name=f"host{number}", masters=None, poll_interval=None, key_file=key, contacts=one.address,
-                        ipv6="no", services_dir=host.dir / "services", offers_dir=host.dir / "offers")
+                        ipv6="no", services_dir=host.dir / "services", offers_dir=host.dir / "offers",
+                        named_range="10.48.0.0-10.63.255.255")  # as vipctl init chooses it
     cluster.wait_members()
     for host in hosts:
         keep(host, "web:8080")
