@@ -17,14 +17,19 @@ def seconds_left(node, state):
     return [60 * int(minutes) + int(seconds) for minutes, seconds in found]
 
 
-@pytest.mark.parametrize("quiet", [0, pytest.param(130, marks=pytest.mark.long)])
-def test_data_comes_after_a_long_silence(cluster, quiet):
+def start(cluster):
     node, far = cluster.nodes
     paper = Paper(node.dir / "tasks.json")
     offer(paper, node, far, 7000)
     options = {**paper.options, "masquerade": "yes" if has_iptables() else "no"}
     node.start_vipd(**options)
     wait_programmed(paper, node)
+    return node, far, options
+
+
+@pytest.mark.parametrize("quiet", [0, pytest.param(130, marks=pytest.mark.long)])
+def test_data_comes_after_a_long_silence(cluster, quiet):
+    node, far, options = start(cluster)
     with Sockets() as s:
         ways = [(FAR, s.listen(far, 7000)), (NEAR, s.listen(node, 7001)), (SIX, s.listen(far, 7002))]
         waiting, sending = ([s.connect(node, vip, 80, server) for vip, server in ways] for _ in range(2))
@@ -46,12 +51,7 @@ def test_data_comes_after_a_long_silence(cluster, quiet):
 
 def test_leaked_sockets_do_not_stay_counted(cluster):
     """Nor do they take the place of the connections to another VIP."""
-    node, far = cluster.nodes
-    paper = Paper(node.dir / "tasks.json")
-    offer(paper, node, far, 7000)
-    options = {**paper.options, "masquerade": "yes" if has_iptables() else "no"}
-    node.start_vipd(**options)
-    wait_programmed(paper, node)
+    node, far, options = start(cluster)
     with Sockets() as s:
         server = s.listen(far, 7000)
         leaked = [s.connect(node, FAR, 80, server) for _ in range(300)]
