@@ -18,6 +18,9 @@ test('docs', python, args: [files('check_docs.py'), vipd, vipctl, vipload, meson
 # Its tables have small cells, its guides a limit of words, and only its upgrade notes describe earlier releases.
 test('manual', python, args: [files('check_manual.py'), meson.project_source_root()], suite: ['golden', 'text'])
 
+# The README's figures are those of benchmarks.md.
+test('figures', python, args: [files('check_figures.py'), meson.project_source_root()], suite: ['golden', 'text'])
+
 # Folders of agent/ use only what ARCHITECTURE.md allows.
 test('rooms', python, args: [files('check_rooms.py'), meson.project_source_root()], suite: ['golden', 'text'])
 
