@@ -291,26 +291,6 @@ static void print_result(const struct change *c, bool taken_back, const char *ur
 	print_json(o);
 }
 
-/*
- * Calls expose_wait_guarded() with the options that the request's entrance has now. A TCP port may have kept an --allow,
- * and a path that was removed has those of the site that contains it.
- */
-static bool wait_guarded(const struct change *c)
-{
-	CLEANUP(exposure_done) struct exposure stored = {0};
-	struct entrance e = c->request->entrance;
-	const struct entrance *serving;
-
-	if (!e.host)
-		return true;
-	(void)exposure_read(get(c->pool, "document"), &stored);
-	serving = exposure_find(&stored, &e) ?: exposure_find_above(&stored, &e);
-	if (!serving)
-		return true;
-	e.options = serving->options;
-	return expose_wait_guarded(c->options, c->pool, c->before, &e, &c->request->entrance);
-}
-
 /* Carries out any request other than `expose --https`, and returns the exit status. */
 static int run_request(const struct options *o, const struct expose_request *r)
 {
@@ -324,7 +304,7 @@ static int run_request(const struct options *o, const struct expose_request *r)
 	status = c.pool ? tell_missing(c.pool, get_int(c.pool, "version")) : 0;
 	ready = !status && (!r->address || expose_wait_address(o, get_text(c.pool, "name", "?")));
 	taken_back = !ready && take_back(&c);
-	if (!taken_back && !wait_guarded(&c)) {
+	if (!taken_back && !expose_wait_guarded(o, c.pool, c.before, &r->entrance)) {
 		ready = false;
 		status = STATUS_FAILED;
 	}
@@ -403,7 +383,7 @@ static int run_https(const struct options *o, const struct expose_request *r, bo
 		tell_lines("%s will work as soon as that VIP exists", url);
 	ready = ready && vip_exists && (e->redirect || expose_wait_answer(o, c.pool, e, url));
 	taken_back = !ready && take_back(&c);
-	ready &= taken_back || expose_wait_guarded(o, c.pool, c.before, e, &r->entrance);
+	ready &= taken_back || expose_wait_guarded(o, c.pool, c.before, &r->entrance);
 	if (taken_back && r->entrance.options.login.user)
 		tell_lines(
 			"warning: --login was taken back, too, so access to %s is as it was", url);

@@ -32,13 +32,20 @@ static bool is_guarded(const struct entrance *e)
 	return e->options.login.user || e->options.allow;
 }
 
+/* Reads the pool into `x`, and returns its entrance that gets the requests for `e`, or NULL. For a path that was removed,
+ * that is the site which contains it. */
+static const struct entrance *find_serving(
+	json_object *pool, const struct entrance *e, struct exposure *x)
+{
+	(void)exposure_read(get(pool, "document"), x);
+	return exposure_find(x, e) ?: exposure_find_above(x, e);
+}
+
 static enum access access_in(json_object *pool, const struct entrance *e)
 {
 	CLEANUP(exposure_done) struct exposure x = {0};
-	const struct entrance *old;
+	const struct entrance *old = find_serving(pool, e, &x);
 
-	(void)exposure_read(get(pool, "document"), &x);
-	old = exposure_find(&x, e) ?: exposure_find_above(&x, e);
 	if (!old)
 		return x.labels && !e->port ? ACCESS_UNKNOWN : ACCESS_GUARDED;
 	if (!is_guarded(old))
@@ -89,28 +96,41 @@ static void tell_node(json_object *pool, json_object *instance, const struct wan
 		tell_lines("vipctl pool status %s says why.", name);
 }
 
-bool expose_wait_guarded(const struct options *o, json_object *pool, json_object *before,
-	const struct entrance *e, const struct entrance *typed)
+static bool wait_for_nodes(const struct options *o, json_object *pool, const struct wanted *w)
 {
-	const struct wanted w = {e, (uint64_t)get_int(pool, "version"),
-		(uint64_t)get_int(before, "version"), access_in(before, e)};
 	const char *name = get_text(pool, "name", "?");
 	nsec_t deadline = now_ns() + PATIENCE;
 	AUTO_JSON json_object *latest = json_object_get(pool);
 
-	if (!is_guarded(e) || (!is_guarded(typed) && w.access_before == ACCESS_GUARDED))
-		return true;
-	while (!all_guard(latest, &w)) {
+	while (!all_guard(latest, w)) {
 		AUTO_JSON json_object *pools = NULL;
 
+		usleep(INTERVAL_US);
 		if (distance_is_overdue(o->socket, deadline) || ask_pools(o, true, &pools) != 0) {
 			FOR_ITEMS (instance, get(latest, "instances"))
-				tell_node(latest, instance, &w);
+				tell_node(latest, instance, w);
 			return false;
 		}
 		json_object_put(latest);
 		latest = json_object_get(find_pool(pools, name));
-		usleep(INTERVAL_US);
 	}
 	return true;
+}
+
+bool expose_wait_guarded(const struct options *o, json_object *pool, json_object *before,
+	const struct entrance *typed)
+{
+	CLEANUP(exposure_done) struct exposure stored = {0};
+	const struct entrance *serving = typed->host ? find_serving(pool, typed, &stored) : NULL;
+	struct entrance e = *typed;
+	struct wanted w = {
+		&e, (uint64_t)get_int(pool, "version"), (uint64_t)get_int(before, "version")};
+
+	if (!serving || !is_guarded(serving))
+		return true;
+	e.options = serving->options;
+	w.access_before = access_in(before, &e);
+	if (!is_guarded(typed) && w.access_before == ACCESS_GUARDED)
+		return true;
+	return wait_for_nodes(o, pool, &w);
 }

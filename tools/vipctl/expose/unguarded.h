@@ -8,10 +8,9 @@
 #include "tools/vipctl/vipctl.h"
 
 /*
- * Waits until no node serves `e` without its --login and --allow, and returns whether that is so. Otherwise it prints a
- * warning for each such node. `pool` and `before` are items of GET /v1/pools, after and before the command's change.
- * `before` may be NULL. `typed` is the entrance as the command gave it: a command that neither names nor changes these
- * options does not wait.
+ * Waits until no node serves the command's entrance `typed` without the --login and --allow that it has now, and returns
+ * whether that is so. Otherwise it prints a warning for each such node. A command that neither names nor changes these
+ * options does not wait. `pool` and `before` are items of GET /v1/pools, after and before the change, and may be NULL.
  */
 bool expose_wait_guarded(const struct options *o, json_object *pool, json_object *before,
-	const struct entrance *e, const struct entrance *typed);
+	const struct entrance *typed);
