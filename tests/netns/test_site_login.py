@@ -89,8 +89,9 @@ def check_leading_slashes(sites):
     assert sites.curl("https://h0.example.com//orders").status == 401
 
 
-def test_the_backend_gets_the_path_by_which_a_guarded_name_has_routed(sites):
-    check_leading_slashes(sites)
+def test_the_backend_gets_the_path_by_which_a_guarded_name_has_routed():
+    with world.started() as sites:
+        check_leading_slashes(sites)
 
 
 def test_the_401_is_neither_a_fault_nor_the_backends_answer(sites):
