@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Checks the example in agent/kernel/slow.h. tests/sim/sim_balance.c judges the rule under load. */
+/* Checks the example in agent/kernel/slow.h. tests/sim/sim_balance.c tests the rule under load. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -99,8 +99,8 @@ postgres_refused() {
 # From PostgreSQL 19 on, a WAL receiver has a row before it is connected. Without pg_read_all_stats its status is null.
 postgres_connected="exists (select from pg_stat_wal_receiver where status is distinct from 'connecting')"
 # A receiver that the primary turns away is connected for a moment at each try.
-# One that waits on a timeline which has forked off has received less than the server already had. After a restart, so has
-# one whose primary is idle; but that primary has told it where its log ends, which only pg_read_all_stats may see.
+# One that waits on a timeline which has forked off has received less than the server already had. A restarted standby
+# of an idle primary looks the same, except in latest_end_lsn. To read that needs pg_read_all_stats.
 postgres_role="select extract(epoch from pg_postmaster_start_time()), case
 	when not pg_is_in_recovery() then 'primary'
 	when pg_last_wal_receive_lsn() is null and current_setting('restore_command', true) <> '' then 'standby'
