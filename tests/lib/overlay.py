@@ -224,6 +224,15 @@ class OverlayNode:
         """{address: status} as this node sees them."""
         return {m["address"]: m["status"] for m in self.ask("/v1/nodes") or []}
 
+    def own_id(self):
+        return next(m["id"] for m in self.get("/v1/nodes") if m.get("self"))
+
+    def wait_replaced(self, ids):
+        """Waits until this node sees just these ids as earlier ones of hosts that are up. A new id can be marked so
+        for a moment, while its predecessor still seems to be up."""
+        wait_until(lambda: {m["id"] for m in self.get("/v1/nodes") if m.get("replaced")} == set(ids),
+                   "it is up under a new id", 30)
+
     def links(self):
         return self.get("/v1/links")
 

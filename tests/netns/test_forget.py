@@ -148,7 +148,7 @@ def test_what_is_refused(overlay):
     [earlier] = [m["id"] for m in a.get("/v1/nodes") if m["address"] == b.address]
     (b.dir / "node").unlink()
     start(b)
-    wait_until(lambda: any(m.get("replaced") for m in a.get("/v1/nodes")), "it is up under a new id", 30)
+    a.wait_replaced([earlier])
     check_refused(a, b.address, "2 nodes have the address")
     check_refused(a, b.address, "is up", "--force")
     assert json.loads(vipctl_on(a, "--json", "forget", earlier).stdout)["id"] == earlier
@@ -333,11 +333,13 @@ def test_earlier_ids_of_an_address_make_no_minority(overlay):
     a, b, c = overlay.nodes
     start(a, b, c)
     wait_cluster(overlay.nodes)
-    for earlier in range(1, 6):
+    earlier = []
+    for _ in range(5):
+        earlier.append(c.own_id())
         c.stop()
         (c.dir / "node").unlink()
         start(c)
-        wait_until(lambda n=earlier: sum(bool(m.get("replaced")) for m in a.get("/v1/nodes")) == n, "it is up anew", 30)
+        a.wait_replaced(earlier)
     switch_off(overlay, c)
     wait_until(lambda: [m["status"] for m in a.get("/v1/nodes") if m["address"] == c.address] == ["down"] * 6,
                "all its ids are down", 30)

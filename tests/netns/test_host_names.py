@@ -61,12 +61,12 @@ def test_the_names_that_members_shows(overlay):
     assert a.get("/v1/drains") == []
 
     # The host is installed anew, under another name. The old name does not mean the new node.
+    earlier = db.own_id()
     db.stop(signal.SIGKILL)
     (db.dir / "node").unlink()
     start(db, "cache")
-    wait_until(lambda: any(m.get("replaced") for m in a.get("/v1/nodes")), "it is up under a new id", 30)
+    a.wait_replaced([earlier])
     assert "earlier name" in with_hosts(a, "drain", "db").stderr and a.get("/v1/drains") == []
-    [earlier] = [m["id"] for m in a.get("/v1/nodes") if m["host"] == "db"]
     assert ask(a, "forget", "db")["id"] == earlier
 
     (a.dir / "hosts").write_text("")
