@@ -350,6 +350,11 @@ int route_link_set_address(struct route_socket *s, const struct ip_addr *address
 	r = batch_request(&s->batch, h, NULL, NULL);
 	if (r == (is_there ? -EEXIST : -EADDRNOTAVAIL))
 		return 0;
+	/* The kernel announces a new IPv6 address later, from a worker, but a replaced one at once. */
+	if (r >= 0 && is_there && address->family == AF_INET6) {
+		h->nlmsg_flags = NLM_F_REQUEST | NLM_F_REPLACE | NLM_F_ACK;
+		(void)batch_request(&s->batch, h, NULL, NULL);
+	}
 	return r < 0 ? r : 1;
 }
 

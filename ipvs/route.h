@@ -26,7 +26,8 @@ int route_link_read(struct route_socket *s, bool *ret);
 /* Creates the link or brings it up. 0, -ENOTUNIQ, -EOPNOTSUPP (no dummy driver), ... */
 int route_link_add(struct route_socket *s);
 /* Gives the link a multicast address, or takes it away. Its scope is `site`, so that the kernel does not choose it as the
- * source for other networks. Removing a link's last address of IPv4 removes its routes, too.
+ * source for other networks. Removing a link's last address of IPv4 removes its routes, too. When the call returns, the kernel
+ * has announced a new address to other programs.
  * 1; 0: it was so already; -ENODEV, -ENOTUNIQ, ... */
 int route_link_set_address(struct route_socket *s, const struct ip_addr *address, bool is_there);
 /* Lets a socket that is tied to the link reach this address of 127.0.0.0/8. The route counts as no VIP's. 0, -EEXIST, ... */

@@ -94,13 +94,18 @@ static int put_zones(const struct resolved *r, sd_bus_message *m)
 		"dclb.thisdcos.directory", 1, "l4lb.thisdcos.global", 1, "dclb.thisdcos.global", 1);
 }
 
+static int put_no_server(const struct resolved *r, sd_bus_message *m)
+{
+	return sd_bus_message_append(m, "a(iayqs)", 0);
+}
+
 static int put_server(const struct resolved *r, sd_bus_message *m)
 {
 	const struct ip_addr *a = &r->server.address;
 	int x;
 
 	if (!a->family)
-		return sd_bus_message_append(m, "a(iayqs)", 0);
+		return put_no_server(r, m);
 	if ((x = sd_bus_message_open_container(m, 'a', "(iayqs)")) < 0 ||
 		(x = sd_bus_message_open_container(m, 'r', "iayqs")) < 0 ||
 		(x = sd_bus_message_append(m, "i", a->family)) < 0 ||
@@ -111,10 +116,13 @@ static int put_server(const struct resolved *r, sd_bus_message *m)
 	return sd_bus_message_close_container(m);
 }
 
+/* The first step is only for an interface that has just got its address. While it had none, systemd-resolved may have
+ * listed vipd as a server for all names in its resolv.conf, and it writes that file anew only if a setting changes. */
 static const struct {
 	const char *method;
 	int (*put)(const struct resolved *r, sd_bus_message *m);
 } steps[] = {
+	{"SetLinkDNSEx", put_no_server},
 	{"SetLinkDefaultRoute", put_false},
 	{"SetLinkLLMNR", put_no},
 	{"SetLinkDNSSEC", put_no},
@@ -299,7 +307,7 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 		return 0;
 	}
 	free(STEAL(r->applied));
-	r->step = 0;
+	r->step = x > 0 ? 0 : 1;
 	return on_answer(answer, r, NULL);
 }
 

@@ -198,6 +198,30 @@ def test_a_host_with_only_the_package_is_told_what_is_wrong_and_is_repaired(prov
     wait_until(lambda: not problems(host), "no warning is left", PATIENCE)
 
 
+def test_systemd_resolved_does_not_list_vipd_as_a_server_for_all_names(provider):
+    """It does so for the server of an interface without an address. Kubernetes reads that list, and `doctor` warns."""
+    def count_registrations():
+        return host.run("journalctl -u vipd").stdout.count("systemd-resolved asks vipd")
+
+    def list_after(command):
+        before = count_registrations()
+        host.run(command)
+        wait_until(lambda: count_registrations() > before, "vipd registers again", PATIENCE, 0.5)
+        assert "ff15::61" in host.run("ip address show dev vipd0").stdout and resolves(host, "ns.vip.internal")
+        return uplinks(host)
+
+    host = rent(provider)
+    follow_first_page(host)
+    # vipd itself removes the address after 12 s without systemd-resolved, which stores the server.
+    after_stop = list_after("systemctl stop systemd-resolved && ip -6 address flush dev vipd0 && "
+                            "systemctl start systemd-resolved")
+    # As in a busy boot, the three run ahead of the kernel's worker that announces new IPv6 addresses.
+    for unit in "vipd", "dbus", "systemd-resolved":
+        host.run(f"chrt --fifo --pid 1 {host.show(unit, 'MainPID')}")
+    after_race = list_after("resolvectl revert vipd0 && ip -6 address flush dev vipd0")
+    assert (after_stop, after_race) == ([provider.first], [provider.first])
+
+
 def test_where_it_cannot_help_it_changes_nothing(provider):
     host = rent(provider)
     for prepare, words in [
