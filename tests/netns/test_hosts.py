@@ -87,10 +87,6 @@ def test_a_wrong_address_and_an_unknown_name_are_named(overlay, services):
     wait_until(lambda: "nowhere.example does not resolve" in vipctl_on(lost, "status").stdout, "the status says why")
 
 
-def own_id(node):
-    return next(m["id"] for m in node.get("/v1/nodes") if m["self"])
-
-
 def set_start(node, number):
     file = node.dir / "node"
     file.write_text(re.sub(r"start \d+", f"start {number}", file.read_text()))
@@ -101,13 +97,13 @@ def test_a_clone_becomes_a_node_of_its_own(overlay, services, names_its_host):
     first, original, clone = overlay.nodes
     services.start(first, original)
     services.wait([first, original], nodes=[first, original])
-    before = own_id(original)
+    before = original.own_id()
     lines = (original.dir / "node").read_text().splitlines(keepends=True)
     (clone.dir / "node").write_text("".join(lines if names_its_host else lines[:3]))
     services.start(clone)
     services.wait(overlay.nodes)
-    assert len({own_id(n) for n in overlay.nodes}) == len(first.get("/v1/nodes")) == 3
-    assert own_id(original if names_its_host else clone) == before
+    assert len({n.own_id() for n in overlay.nodes}) == len(first.get("/v1/nodes")) == 3
+    assert (original if names_its_host else clone).own_id() == before
     assert all("id_conflict" not in n.get("/v1/status")["overlay"] for n in overlay.nodes)
 
 
@@ -139,7 +135,7 @@ def test_a_restored_node_joins_by_itself(overlay, services, forgotten):
     services.start(restored)
     services.wait([restored], "new.vip.internal:80")
     services.wait(overlay.nodes)
-    assert own_id(restored) == "0123456789abcdef"
+    assert restored.own_id() == "0123456789abcdef"
 
 
 def test_a_name_has_the_families_that_work(overlay, services):
