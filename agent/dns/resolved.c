@@ -116,8 +116,8 @@ static int put_server(const struct resolved *r, sd_bus_message *m)
 	return sd_bus_message_close_container(m);
 }
 
-/* The first step is only for an interface that has just got its address. While it had none, systemd-resolved may have
- * listed vipd as a server for all names in its resolv.conf, and it writes that file anew only if a setting changes. */
+/* The first step is only for an interface that has got its address back. While it had none, systemd-resolved may have
+ * listed vipd as a server for all names in its resolv.conf, and it may keep that file until a setting changes. */
 static const struct {
 	const char *method;
 	int (*put)(const struct resolved *r, sd_bus_message *m);
@@ -307,7 +307,8 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 		return 0;
 	}
 	free(STEAL(r->applied));
-	r->step = x > 0 ? 0 : 1;
+	/* At vipd's start, the interface may work already, by an earlier release's address. Step 0 would fail look-ups. */
+	r->step = x > 0 && r->n_registrations > 0 ? 0 : 1;
 	return on_answer(answer, r, NULL);
 }
 
