@@ -381,6 +381,8 @@ int route_link_del(struct route_socket *s)
 
 	if (r < 0 || !link.index)
 		return r;
+	/* If the address went with the link, the kernel would stay in its group, and refuse it to the next link. */
+	(void)route_link_set_address(s, &(struct ip_addr)ROUTE_LINK_ADDRESS6, false);
 	r = batch_request(
 		&s->batch, link_message(buf, RTM_DELLINK, NLM_F_ACK, s->device), NULL, NULL);
 	return r == -ENODEV ? 0 : r;

@@ -25,6 +25,8 @@ struct route_socket *route_socket_free(struct route_socket *s); /* takes NULL; r
 int route_link_read(struct route_socket *s, bool *ret);
 /* Creates the link or brings it up. 0, -ENOTUNIQ, -EOPNOTSUPP (no dummy driver), ... */
 int route_link_add(struct route_socket *s);
+/* The link's multicast address, ff15::61, as an initializer. */
+#define ROUTE_LINK_ADDRESS6 {AF_INET6, {0xff, 0x15, [15] = 0x61}}
 /* Gives the link a multicast address, or takes it away. Its scope is `site`, so that the kernel does not choose it as the
  * source for other networks. Removing a link's last address of IPv4 removes its routes, too. When the call returns, the kernel
  * has announced a new address to other programs.

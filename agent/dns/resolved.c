@@ -39,7 +39,7 @@
  * address, or only a link-local one. They are multicast addresses, so they hide no real host, and programs that check
  * do not take them for the host's own. Many programs use the first IPv4 address unchecked, so the IPv4 address is only
  * for hosts without IPv6. */
-static const struct ip_addr link_address6 = {AF_INET6, {0xff, 0x15, [15] = 0x61}};
+static const struct ip_addr link_address6 = ROUTE_LINK_ADDRESS6;
 static const struct ip_addr link_address4 = {AF_INET, {239, 255, 61, 61}};
 /* With AI_ADDRCONFIG, glibc returns only IPv6 addresses on a host that has a link-local IPv6 address, and no IPv4
  * address but 127.0.0.1. Names of IPv4 VIPs would not resolve there. So vipd adds this address to the loopback

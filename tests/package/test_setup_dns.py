@@ -212,13 +212,13 @@ def test_systemd_resolved_does_not_list_vipd_as_a_server_for_all_names(provider)
 
     host = rent(provider)
     follow_first_page(host)
-    # vipd itself removes the address after 12 s without systemd-resolved, which stores the server.
-    after_stop = list_after("systemctl stop systemd-resolved && ip -6 address flush dev vipd0 && "
+    # Removing the address saves the 12 s after which vipd would do so.
+    after_stop = list_after("systemctl stop systemd-resolved && ip address del ff15::61 peer ::1 dev vipd0 && "
                             "systemctl start systemd-resolved")
-    # As in a busy boot, the three run ahead of the kernel's worker that announces new IPv6 addresses.
+    # On the guest's one processor, the three then overtake the kernel's worker that announces new IPv6 addresses.
     for unit in "vipd", "dbus", "systemd-resolved":
         host.run(f"chrt --fifo --pid 1 {host.show(unit, 'MainPID')}")
-    after_race = list_after("resolvectl revert vipd0 && ip -6 address flush dev vipd0")
+    after_race = list_after("vipctl flush --yes && vipctl resume")
     assert (after_stop, after_race) == ([provider.first], [provider.first])
 
 

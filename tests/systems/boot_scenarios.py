@@ -86,10 +86,12 @@ def test_the_address_for_resolved_comes_last_and_goes_with_it(hosts):
     assert last() == "ff15::61"
     server.run("vipctl flush --yes && vipctl resume")
     wait_for_names()
+    assert last() == "ff15::61"
     server.run("systemctl mask --now systemd-resolved")
     wait_until(lambda: last() == "fd00:9::1", "it goes with systemd-resolved", 60)
     server.run("systemctl unmask systemd-resolved && systemctl start systemd-resolved")
     wait_for_names()
+    assert last() == "ff15::61"
     routes = server.run("ip -6 route show table all type local").stdout.splitlines()
     server.run("echo resolved = no >>/etc/vipd/vipd.conf && systemctl restart vipd")
     wait_until(lambda: last() == "fd00:9::1", "it goes with the setting")
