@@ -443,6 +443,9 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
     machine.run("systemctl enable --runtime redis-offer && systemctl daemon-reload && systemctl start redis")
 
     def works():
+        # The name can answer before `vipctl offer` has ended. systemd skips ExecStop for a unit that is still starting.
+        if machine.show("redis-offer", "ActiveState") != "active":
+            return None
         vip = machine.run("resolvectl query -4 redis.vip.internal").stdout.split()[1] + ":6379"
         return machine.node.ask(vip, timeout=1) and vip
     load = machine.node.load(wait_until(works, "the name answers", PATIENCE, 0.5), connections=0, streams=1, no_reconnect=True,
@@ -456,8 +459,7 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
     assert machine.run("cat /run/offer-at-stop").stdout == "inactive\n", "the drain comes before the unit's own stop"
     before = machine.show("redis", "MainPID")
     machine.run("systemctl kill -s KILL redis")
-    wait_until(lambda: machine.show("redis", "MainPID") not in (before, "0") and
-               machine.show("redis-offer", "ActiveState") == "active" and works(), "it is back", PATIENCE, 0.5)
+    wait_until(lambda: machine.show("redis", "MainPID") not in (before, "0") and works(), "it is back", PATIENCE, 0.5)
     machine.run("systemctl stop redis; systemctl reset-failed")
     wait_until(lambda: "redis" not in machine.run("vipctl vips", check=False).stdout, "it is withdrawn")
 
