@@ -277,3 +277,18 @@ def test_a_deployment_may_move_a_flow_within_its_host(next_port, excuse):
               for when, port in ((100, "31000"), (102, next_port))]
     lost = record("flow", "web", 101, 106, error="lost", port=1, backend="a", answered=100)
     assert verdicts(of_a("deployment", 2), lost, *around) == [excuse]
+
+
+@pytest.mark.parametrize("is_brief, failure, excuse", [
+    (True, of_flow("web", 106), excuses.SILENT), (False, of_flow("web", 106), None),
+    (True, of_flow("web", 106, "b"), None), (True, of_flow("web", 111), None),
+    (True, lost("datagram", "web", 106), None)])
+def test_a_flow_stays_with_a_host_that_boots_at_once(is_brief, failure, excuse):
+    assert verdicts([Outage("power cut", ("a",), 100, ended=110, is_brief=is_brief)], failure) == [excuse]
+
+
+@pytest.mark.parametrize("outages, began, excuse", [
+    (of_a("pause", 1.5), 102, excuses.NO_BACKEND), (of_a("pause", 1.5), 104, None), (of_a("pause", 1.5), 101, None),
+    (of_a("pause", 10), 110.5, None), (of_a("shutdown", 1.5), 102, None)])
+def test_a_name_may_lack_a_family_after_a_pause_that_woke_no_backup(outages, began, excuse):
+    assert verdicts(outages, record("lookup", "standby", began, error="No address")) == [excuse]

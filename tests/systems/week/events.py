@@ -7,7 +7,7 @@ import contextlib
 import time
 
 from cluster import wait_until
-from excuses import Outage
+from excuses import PAUSE, Outage
 from world import BACKENDS, PUBLIC, VIP_PORT, VISITOR, names
 
 # Seconds from the end of a vipd until the next one is ready. A slower start excuses nothing beyond that.
@@ -78,7 +78,8 @@ def reboot(w, vm, rng):
 
 def power_cut(w, vm, rng):
     seconds = rng.choice((1, 6, 18))
-    with w.event(f"{vm.name} loses power for {seconds} s"), w.outage("power cut", [vm.number]):
+    with (w.event(f"{vm.name} loses power for {seconds} s"),
+          w.outage("power cut", [vm.number], is_brief=seconds < PAUSE)):
         vm.power_off()
         w.goes_down(vm)
         come_back(w, vm, seconds)

@@ -70,6 +70,7 @@ class Outage:
     service: str = None
     ended: float = math.inf
     small: bool = False  # a split: these hosts are less than a third of all
+    is_brief: bool = False  # a power cut: the machine is off for less than the pause time
     noticed: float = None  # a hang: when the operator's drain has ended its connections
 
     def overlaps(self, began, ended):
@@ -143,6 +144,12 @@ class Week:
         return any(away.began - NOTICED <= gone.began for away in self.outages
                    if away.kind == "no vipd" and r["client"] in away.hosts and away.overlaps(r["began"], r["began"])
                    for gone in self.out(r, host, GONE))
+
+    def woke_no_backup(self, r):
+        """The main backend has just come back from a silence that was too short for its backup to take over."""
+        main = self.backends["standby"][0]
+        return (r["service"] == "standby" and self.silence(r, main, BACK) < PAUSE + NOTICED
+                and any(o.ended - RECORDED <= r["began"] for o in self.out(r, main, MUTE, BACK)))
 
     def has_turned(self, r, split):
         """Whether a client in a small part should have gone to the backend on its own host."""
@@ -218,7 +225,8 @@ class Week:
     def excuse_lost_at(self, r, outage):
         """For a datagram that was sent during an outage of one of its backends. A flow leaves a silent one later."""
         notice = NOTICED + PAUSE * (r["kind"] == "flow" and outage.kind in MUTE)
-        if outage.kind != "shutdown" and r["began"] <= outage.began + notice:
+        looks_paused = outage.is_brief and r["kind"] == "flow" and r.get("backend") in outage.hosts
+        if looks_paused or (outage.kind != "shutdown" and r["began"] <= outage.began + notice):
             return SILENT if outage.kind in MUTE else STOPPED
         missed = any(away is not outage and r["client"] in away.hosts and not away.service
                      and away.began - notice <= outage.began <= away.ended
@@ -276,8 +284,8 @@ class Week:
             gone = all(any(r["ended"] - o.began > 55 for o in self.out(r, host, GONE, CHECKED))
                        for host in self.backends[r["service"]])
             # A name leaves out the family that is known to be worse.
-            one_family = r["error"].startswith("No address") and all(
-                self.out(r, host, (*GONE, *MUTE), BACK) for host in self.may_serve(r))
+            one_family = r["error"].startswith("No address") and (self.woke_no_backup(r) or all(
+                self.out(r, host, (*GONE, *MUTE), BACK) for host in self.may_serve(r)))
             return NO_BACKEND if gone or one_family else None
         if r["kind"] in DATAGRAMS:
             return self.excuse_datagram(r)
