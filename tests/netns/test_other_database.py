@@ -129,6 +129,10 @@ def test_a_database_that_is_made_anew_while_its_standby_is_stopped_keeps_the_nam
     team = Team(provider)
     team.stop(team.standby)
     wait_until(lambda: "port closed" in [s["check"] for s in team.name(team.primary)["servers"]], "it has stopped")
+    # A check that the shutdown has cut short keeps the identifier. One that finds no listener asks the host's address.
+    provider.skip(MINUTE)
+    refused = f"{team.standby.address} port 5432: Connection refused"
+    wait_until(lambda: refused in [s["output"] for s in team.name(team.standby)["servers"]], "its check has run again")
     team.lose_volume()
     provider.skip(MINUTE)
     wait_until(lambda: team.system_id(team.primary).encode() in stored(team.client), "the record has the new one")
