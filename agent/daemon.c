@@ -71,11 +71,16 @@ static void take_in_cluster(void *self, const struct table_change *change)
 }
 
 /* Who makes the table reads the service ports: the publisher, or each node that hears none. */
-static void take_in_marathon(void *self, const struct table_change *change)
+static void follow_marathon(void *self)
 {
 	struct daemon *d = self;
 
 	marathon_follow(d->marathon, publisher_mode(d->intake.mesos.publisher));
+}
+
+static void take_in_marathon(void *self, const struct table_change *change)
+{
+	follow_marathon(self);
 }
 
 static void reload_marathon(void *self)
@@ -683,6 +688,7 @@ static int open_sources(struct daemon *d, sd_event *loop)
 		.masters_changed = on_masters_changed,
 		.evict = on_evict,
 		.source = on_source,
+		.makes_tables = follow_marathon,
 		.ports_read = close_ports,
 		.userdata = d};
 	int r = intake_init(&d->intake, loop, d->config, &d->node, d->cluster, d->facts, d->checker,

@@ -291,6 +291,14 @@ static void on_failing(void *userdata, const char *error)
 	in->handler.source(in->handler.userdata, error);
 }
 
+static void on_makes_tables(void *userdata)
+{
+	struct intake *in = userdata;
+
+	if (in->table)
+		in->handler.makes_tables(in->handler.userdata);
+}
+
 static void on_checked(void *userdata)
 {
 	const struct intake *in = userdata;
@@ -362,7 +370,7 @@ static int open_sources(
 			.basis_userdata = in->ownership,
 			.zone = c->services_zone,
 			.selector = selector},
-		.handler = {rebase, on_masters_changed, on_evict, on_failing, in}};
+		.handler = {rebase, on_masters_changed, on_evict, on_failing, on_makes_tables, in}};
 	const struct builder_handler built = {on_built, in};
 	const struct services_handler checked = {on_checked, in};
 	int r = builder_new(loop, &needs.options, &built, &in->builder);

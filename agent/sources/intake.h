@@ -24,6 +24,8 @@ struct intake_handler {
 	bool (*evict)(void *userdata, const struct ip_addr *address);
 	/* The source began to fail, for this reason; NULL: it answers again. */
 	void (*source)(void *userdata, const char *error);
+	/* As in struct mesos_source_handler, but only while a table is in force. */
+	void (*makes_tables)(void *userdata);
 	/* As for locals_new(). */
 	void (*ports_read)(void *userdata);
 	void *userdata;

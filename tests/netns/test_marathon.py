@@ -116,3 +116,20 @@ def test_a_service_port_reaches_the_load_balancer():
         c.scale("/first", 2)
         wait_until(lambda: len(set(public.client.ask(f"{public.node.address}:10005", 4))) == 2, "a new task is served")
         assert "second" in public.get("any", port=10006)
+
+
+def test_a_restarted_publisher_reads_marathon_although_no_task_changes():
+    """It publishes once a neighbour has told it the last term. After about every second restart, its table is in
+    force by then, and no further table comes."""
+    with Cluster(nodes=2) as c:
+        url = f"http://{c.master.address}:8080"
+        c.master.spawn("marathon", [sys.executable, STANDIN, "--listen", url.removeprefix("http://")])
+        c.vipd_options.update(key_file=c.new_key(), kernel="none")
+        c.deploy("/web", {"VIP_0": "10.200.0.1:80"})
+        c.start_vipds()
+        c.wait_members()
+        for _ in range(5):
+            c.master.restart_vipd(marathon=url)
+            wait_until(lambda: c.master.status()["publisher"]["mode"] == "leading", "it publishes")
+            assert c.master.status()["marathon"], "it publishes, but does not read Marathon"
+        wait_until(lambda: c.master.status()["marathon"]["ok"], "Marathon answers")

@@ -24,7 +24,7 @@ int marathon_new(sd_event *loop, const struct config *config, struct facts *fact
 	void (*changed)(void *userdata), void *userdata, struct marathon **ret);
 struct marathon *marathon_free(struct marathon *m); /* takes NULL; returns NULL */
 
-/* This node reads them while it leads or polls. Call it for each table. */
+/* This node reads them while it leads or polls. Call it for each table, and when it begins to lead or poll. */
 void marathon_follow(struct marathon *m, enum publish_mode mode);
 /* The configuration was reloaded. */
 void marathon_reload(struct marathon *m);

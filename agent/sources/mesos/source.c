@@ -466,6 +466,8 @@ static void on_mode(void *userdata, enum publish_mode mode, enum publish_mode be
 		feed_set_mode(m->feed, FEED_ANY, within);
 	else
 		feed_set_mode(m->feed, own ? FEED_OWN : FEED_NONE, 0);
+	if (mode != before && (mode == PUBLISH_LEADING || mode == PUBLISH_POLLING) && !within)
+		m->needs.handler.makes_tables(m->needs.handler.userdata);
 }
 
 /* --- calls from the daemon, start and end ---------------------------------------- */

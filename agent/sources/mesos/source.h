@@ -32,6 +32,9 @@ struct mesos_source_handler {
 	bool (*evict)(void *userdata, const struct ip_addr *address);
 	/* Called with the reason when the source begins to fail, and with NULL when it answers again. */
 	void (*failing)(void *userdata, const char *error);
+	/* Called when this node begins to publish or to poll, since that may bring no new table. A follower whose first
+	 * poll is put off to spare the masters makes no call: that poll always gives a new table. */
+	void (*makes_tables)(void *userdata);
 	void *userdata;
 };
 
