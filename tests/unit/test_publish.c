@@ -457,7 +457,7 @@ static void test_all_follow_and_nobody_polls(void **state)
 /* Nobody waits until the publisher has been heard twice: its neighbours know that it lives, and pass that on. */
 static void test_all_follow_soon_after_they_start_at_once(void **state)
 {
-	for (uint64_t seed = 1; seed <= 20; seed++) {
+	for (uint64_t seed = 1; seed <= 200; seed++) {
 		struct paper *c = paper_new(40, 3, seed);
 
 		paper_lead(c, 0, 5);
@@ -683,6 +683,49 @@ static void test_a_follower_polls_when_the_publisher_ends(void **state)
 static void test_a_returning_node_polls_when_the_publisher_ends(void **state)
 {
 	check_polls_when_the_publisher_ends(PUBLISH_LISTENING);
+}
+
+/* Runs until node 1 stops polling, and returns the milliseconds from then until it has the mode `next`. If that is
+ * PUBLISH_POLLING, the network splits as the node stops. */
+static uint64_t measure_pause(struct paper *c, enum publish_mode next)
+{
+	struct publish *p = c->nodes[1].publish;
+	uint64_t ms = 0;
+
+	assert_int_equal(publish_mode(p), PUBLISH_POLLING);
+	for (int i = 0; i < 3000 && publish_mode(p) == PUBLISH_POLLING; i++)
+		paper_run(c, 10 * NSEC_PER_MSEC);
+	assert_int_not_equal(publish_mode(p), PUBLISH_POLLING);
+	if (next == PUBLISH_POLLING)
+		paper_split(c, true);
+	for (; ms < 30000 && publish_mode(p) != next; ms += 10)
+		paper_run(c, 10 * NSEC_PER_MSEC);
+	assert_no_error(c);
+	return ms;
+}
+
+static void split_and_heal(struct paper *c)
+{
+	paper_split(c, true);
+	paper_run(c, 30 * NSEC_PER_SEC);
+	paper_split(c, false);
+}
+
+/* docs/reference/times.md states these limits. The seeds vary the time of the node's last poll. */
+static void test_a_returning_node_misses_changes_only_for_seconds(void **state)
+{
+	for (uint64_t seed = 1; seed <= 20; seed++) {
+		struct paper *c = paper_new(4, 1, seed);
+
+		paper_run(c, 20 * NSEC_PER_SEC);
+		paper_lead(c, 0, 5);
+		assert_in_range(measure_pause(c, PUBLISH_FOLLOWING), 0, 5000);
+		split_and_heal(c);
+		assert_in_range(measure_pause(c, PUBLISH_FOLLOWING), 0, 10000);
+		split_and_heal(c);
+		assert_in_range(measure_pause(c, PUBLISH_POLLING), 0, 16000);
+		paper_free(c);
+	}
 }
 
 /* ---- who publishes ---- */
@@ -985,6 +1028,7 @@ int main(void)
 		cmocka_unit_test(test_one_announcement_is_no_publisher),
 		cmocka_unit_test(test_a_follower_polls_when_the_publisher_ends),
 		cmocka_unit_test(test_a_returning_node_polls_when_the_publisher_ends),
+		cmocka_unit_test(test_a_returning_node_misses_changes_only_for_seconds),
 		cmocka_unit_test(test_a_new_leader_goes_above_the_old),
 		cmocka_unit_test(test_two_that_both_lead),
 		cmocka_unit_test(test_the_wrong_one_wins_until_it_notices),
