@@ -2,7 +2,6 @@
 """Pools in a cluster of vipds, each with a HAProxy: real processes in network namespaces, without IPVS."""
 import json
 import os
-import re
 import signal
 import time
 
@@ -93,6 +92,12 @@ class Pools:
             assert len(nodes) == n, nodes
             return [nodes]
         return wait_until(serve, f"{n} nodes serve {port}", timeout)[0]
+
+    def wait_tasks(self, nodes, app):
+        """A new pool may open its port before its node knows which tasks it selects, and answers 503 until then."""
+        tasks = self.cluster.backends(app)
+        for node in nodes:
+            wait_until(lambda node=node: self.servers(node) == tasks, f"HAProxy on {node.name} has the tasks of {app}", 30)
 
 
 def pool(cluster, app="/web", port=80, **more):
@@ -285,6 +290,7 @@ def test_two_halves(pools):
     document = selecting("^/web", count=2)
     pools.change("create", document)
     serving = pools.wait_serving(2)
+    pools.wait_tasks(serving, "/web")
     halves = [[serving[0], pools.private], [n for n in cluster.every_node if n not in (serving[0], pools.private)]]
     loads = [pools.client.load(f"{n.address}:80", connections=4, rate=500, new=20) for n in serving]
     for half, others in (halves, halves[::-1]):
@@ -300,9 +306,9 @@ def test_two_halves(pools):
         node.run("nft delete table inet halves")
 
     def agree():
-        halves = {re.search("half[01]", pools.client.run(["curl", "-si", f"http://{n.address}/"]).stdout)[0] for n in serving}
-        assert len(halves) == 1, halves
-        return halves
+        answers = [pools.client.run(["curl", "-si", f"http://{n.address}/"]).stdout for n in serving]
+        assert any(all(half in answer for answer in answers) for half in ("half0", "half1")), answers
+        return True
     wait_until(agree, "both nodes have the same pool", 60)
     for node in cluster.every_node:
         wait_until(lambda node=node: "is lost" in pools.vipctl("status", "lb", node=node).stdout, "status says which one is lost")
@@ -561,6 +567,7 @@ def test_behind_a_load_balancer(pools):
     pools.change("create", selecting("^/web$", count=2))
     first = pools.wait_serving(2)
     in_time(wait_in_service(first, "in service"), 15, "nodes are in service")
+    pools.wait_tasks(first, "/web")
     load = pools.client.load("10.0.0.1:82", connections=4, rate=500, new=20)
     [third] = set(pools.public) - set(first)
     first[0].kill_vipd()
