@@ -457,7 +457,7 @@ static void test_all_follow_and_nobody_polls(void **state)
 /* Nobody waits until the publisher has been heard twice: its neighbours know that it lives, and pass that on. */
 static void test_all_follow_soon_after_they_start_at_once(void **state)
 {
-	for (uint64_t seed = 1; seed <= 200; seed++) {
+	for (uint64_t seed = 1; seed <= 20; seed++) {
 		struct paper *c = paper_new(40, 3, seed);
 
 		paper_lead(c, 0, 5);
