@@ -590,7 +590,7 @@ def test_a_task_on_an_unreachable_agent_stays_in_its_pool_until_it_ends(pools):
     deploy_named(cluster, "/web", "web", 4)
     pools.change("create", selecting("/web", count=3))
     backends = set(cluster.backends("/web"))
-    wait_until(lambda: pools.servers(node) == backends, "the pool has the tasks", 30)
+    pools.wait_tasks([node], "/web")
     task = next(t for t in cluster.tasks("/web") if t["address"] == pools.private.address)
 
     def is_known():
