@@ -5,6 +5,10 @@
  * The *age* of an absence counts from the last answer of the member's process or kernel. The age travels with the
  * member's record, so it may be greater than a node's own uptime.
  *
+ * A member has *lapsed* when it went down together with its host, and both stayed silent for LAPSE_AFTER. The host may have
+ * been deleted, so a kernel that answers later may be another machine's. That changes no status; the application decides
+ * what follows. Each node finds this out by itself, and a node that comes later learns it with the record.
+ *
  * A member has *left* when a node has seen it down for LEFT_AFTER, and a last ping gets no answer. That node spreads
  * the member's record with the flag `left`. Another machine may get the address, so nobody probes the kernel there any
  * more. The absence ends with a new version of the record, or when the member is reachable again.
@@ -27,6 +31,10 @@
  * `forget_after` is used instead if that is shorter.
  */
 #define LEFT_AFTER (600 * SEC)
+/* No provider hands an address on faster than this. It is also longer than most pauses. */
+#define LAPSE_AFTER (15 * SEC)
+/* A process and a host that fall silent within this time have gone together. It allows for ages in whole seconds. */
+#define TOGETHER (2 * SEC)
 /*
  * A host's kernel must answer probes at a member's address for this long to disprove that the member has left. A
  * shorter report may come from a node that has missed the departure, and is probing another machine at that address.
@@ -81,7 +89,7 @@ void absence_begin(struct gossip *g, struct absent *a)
 {
 	a->path_lost = a->last_answer = (int64_t)g->now;
 	a->down_since = a->last_call = a->probation_ends = 0;
-	a->left = a->replaced = false;
+	a->lapsed = a->left = a->replaced = false;
 	a->successor = NONE;
 }
 
@@ -93,6 +101,7 @@ void absence_describe(const struct gossip *g, uint16_t m, struct wire_item *item
 	item->record.age = a ? elapsed(g, a->path_lost) / SEC + 1 : 0;
 	item->record.silence = away ? age_of(g, a) / SEC + 1 : 0;
 	item->record.left = away && a->left;
+	item->record.lapsed = away && a->lapsed;
 }
 
 /* ---- The notice that a member has left ---- */
@@ -122,10 +131,12 @@ void absence_take_record(struct gossip *g, uint16_t m, const struct wire_item *i
 	a->path_lost = beginning_of(g, item->record.age);
 	a->last_answer = beginning_of(g, item->record.silence ?: item->record.age);
 	/* The caller forwards a new record anyway, so the flag `left` need not be spread separately. */
-	if (is_new)
+	if (is_new) {
 		a->left = item->record.left;
-	else
+		a->lapsed = item->record.lapsed;
+	} else {
 		left_notice_spread(g, a);
+	}
 }
 
 void absence_put_on_probation(struct gossip *g, uint16_t m)
@@ -250,7 +261,7 @@ static void kernel_follow(struct gossip *g, struct absent *a)
 	else if (!was_heard)
 		a->heard_since = g->now;
 	if (a->left && is_refuted(g, a)) {
-		a->left = false;
+		a->left = a->lapsed = false;
 		a->probation_ends = 0;
 		/* Decide the member's status again soon, because its host's answers are no longer ignored. */
 		timer_by(g, TIMER_VERDICT, g->now + MSEC);
@@ -263,6 +274,13 @@ static void kernel_follow(struct gossip *g, struct absent *a)
 	} else if (a->listener != NONE && !a->replaced && has_turn(g, a)) {
 		left_notice_send(g, a, a->listener);
 	}
+}
+
+/* A host whose process had stopped before does not lapse: after a split, nothing but its kernel could bring it back. */
+static bool is_due_to_lapse(const struct gossip *g, const struct absent *a)
+{
+	return a->down_since != 0 && age_of(g, a) >= LAPSE_AFTER &&
+	       a->last_answer - a->path_lost <= (int64_t)TOGETHER;
 }
 
 static bool is_due_to_leave(const struct gossip *g, const struct absent *a)
@@ -332,6 +350,7 @@ void absence_tick(struct gossip *g, bool can_judge)
 
 		if (member_reachable(g, a->member))
 			continue;
+		a->lapsed |= is_due_to_lapse(g, a);
 		kernel_follow(g, a);
 		if (!a->left)
 			leave_if_due(g, a, can_judge);

@@ -922,6 +922,7 @@ static void member_view(const struct gossip *g, uint16_t m, struct gossip_member
 		.reachable = member_reachable(g, m),
 		.far = item.record.far,
 		.left = item.record.left,
+		.lapsed = item.record.lapsed,
 		.on_probation = item.record.left && absent_find(g, m)->probation_ends != 0,
 		.seconds_away = item.record.age > 0 ? item.record.age - 1 : 0,
 		.outvoted = g->members[m].flags & MEMBER_OUTVOTED,

@@ -270,6 +270,7 @@ struct gossip_member {
 	bool far;       /* most of its links are slow */
 	bool outvoted;  /* only far members still list it, and that does not count for now */
 	bool left;      /* it has been away for so long that a kernel at its address proves nothing */
+	bool lapsed;    /* its host was silent for so long that a kernel there may be another machine's */
 	bool on_probation; /* it was forgotten, and an old record has come: it is no member */
 	uint64_t seconds_away; /* since the last path led to it, also before this node's start */
 	size_t n_neighbours;

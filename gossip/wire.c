@@ -313,11 +313,12 @@ static bool delta_read(struct reader *r, struct wire_item *item)
 	return r->ok && item->delta.n_ops > 0 && r->at == r->n;
 }
 
-enum { RECORD_FAR = 1, RECORD_LEFT = 2 };
+enum { RECORD_FAR = 1, RECORD_LEFT = 2, RECORD_LAPSED = 4 };
 
 static void record_write(struct writer *w, const struct wire_item *item)
 {
-	uint8_t flags = (item->record.far ? RECORD_FAR : 0) | (item->record.left ? RECORD_LEFT : 0);
+	uint8_t flags = (item->record.far ? RECORD_FAR : 0) | (item->record.left ? RECORD_LEFT : 0) |
+			(item->record.lapsed ? RECORD_LAPSED : 0);
 
 	write_u64(w, item->record.incarnation);
 	write_varint(w, item->record.version);
@@ -373,6 +374,7 @@ static bool record_read(struct reader *r, struct wire_item *item)
 	flags = reader_left(r) > 0 ? read_u8(r) : 0;
 	item->record.far = flags & RECORD_FAR;
 	item->record.left = flags & RECORD_LEFT;
+	item->record.lapsed = flags & RECORD_LAPSED;
 	item->record.silence = reader_left(r) > 0 ? read_varint(r) : 0;
 	return r->ok && item->record.incarnation != 0;
 }

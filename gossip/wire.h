@@ -28,7 +28,7 @@
  *	             | n (8), n neighbours' refs
  *	             | m (8), m times: op (8), ref, boot (16), version varint
  *	             | length varint, metadata | age varint | since_add varint
- *	             [| flags (8): 1 far, 2 left [| silence varint]]
+ *	             [| flags (8): 1 far, 2 left, 4 lapsed [| silence varint]]
  *	PULL       ids (64 each)               send me these records
  *	HELLO      id (64) | incarnation (64) | to (64) | number (32) | purpose (8) | digest (64)
  *	           | one NEWS item: the sender's record
@@ -230,6 +230,7 @@ struct wire_item {
 			/* Nodes of 0.6.0 and earlier do not pass these three on. */
 			bool far;
 			bool left;        /* the sender says that the owner has left (absence.c) */
+			bool lapsed;      /* likewise */
 			uint64_t silence; /* the age of the absence in seconds, plus one; 0: none */
 		} record;
 	};

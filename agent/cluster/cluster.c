@@ -258,10 +258,9 @@ static void log_status(const struct cluster *c, const struct overlay_node *n, ns
 	else if (n->status == GOSSIP_STATUS_DOWN && !n->left)
 		log_down(c, n, name);
 	else if (liveness_only_host_answers(n->status) && !n->leaving)
-		log_notice("overlay: node %s is %s: vipd %s, but the host answers, so its backends "
-			   "stay",
-			name, status,
-			n->status == GOSSIP_STATUS_AGENTLESS ? "does not run" : "does not answer");
+		log_notice("overlay: node %s is %s: vipd %s, %s", name, status,
+			n->status == GOSSIP_STATUS_AGENTLESS ? "does not run" : "does not answer",
+			liveness_host_text(n));
 	else if (n->status == GOSSIP_STATUS_UP && since)
 		log_up_again(c, n, name, since);
 	else

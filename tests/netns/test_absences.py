@@ -76,6 +76,30 @@ def test_a_shutdown_for_good_warns_nobody_and_reaches_old_and_absent_nodes(provi
     provider.wait_clean()
 
 
+def test_a_machine_that_soon_gets_the_address_is_only_the_last_resort(provider):
+    client, stays, worker = (provider.add() for _ in range(3))
+    worker.offer("only")
+    provider.wait_used([worker], "only")
+    worker.power_off()
+    provider.wait_view(worker, "down")
+    provider.skip(30)
+    stranger = provider.rent(worker.number)
+    stranger.power_on()
+    provider.wait_view(worker, "agentless")
+    client.stop_vipd()
+    client.start()
+    others = [client, stays, provider.add()]
+    provider.wait_view(worker, "agentless")
+    provider.wait_used(others)
+    assert_for(3, lambda: all(worker.address not in host.used() for host in others))
+    provider.wait_used([worker], "only")
+    said = stays.vipctl("why", f"{worker.address}:8080", json=False).stdout
+    assert "may be another machine" in " ".join(said.split())
+    stranger.power_off()
+    worker.boot()
+    provider.wait_used([*others, worker])
+
+
 @pytest.mark.long
 def test_a_stranger_at_the_address_gets_nothing(provider):
     *others, worker = (provider.add() for _ in range(3))

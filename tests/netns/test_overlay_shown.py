@@ -56,7 +56,7 @@ def test_what_is_shown_of_a_host_that_dies_and_of_vipds_that_go_and_stall(overla
 
     victim.send(signal.SIGSTOP)
     wait_status(a, victim, "stalled")
-    assert "the host answers, so the backend stays" in why(a, victim)
+    assert "the host answers, so its backends stay" in why(a, victim)
     victim.send(signal.SIGCONT)
     wait_status(a, victim, "up")
     victim.stop(signal.SIGKILL)

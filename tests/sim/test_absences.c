@@ -213,6 +213,52 @@ static void test_after_ten_minutes_a_kernel_proves_nothing(void **state)
 	in_each_world(kernel_returns_early_and_late);
 }
 
+static void all_see_lapsed(const struct world *w, bool lapsed, const char *what)
+{
+	struct gossip_member m;
+
+	all_see(w, SUBJECT, HEARD, "a kernel is heard");
+	for (unsigned i = 0; i < w->n_used; i++)
+		if (sim_running(w->sim, i))
+			check(w,
+				gossip_member_get(sim_gossip(w->sim, i), sim_id(SUBJECT), &m) &&
+					m.lapsed == lapsed,
+				what);
+}
+
+static void power_cut(const struct world *w, nsec_t duration)
+{
+	sim_crash(w->sim, SUBJECT);
+	sim_run(w->sim, duration);
+	sim_power_on(w->sim, SUBJECT);
+	sim_run(w->sim, MINUTE);
+}
+
+static void kernel_returns_after_silences(struct world *w)
+{
+	power_cut(w, 5 * SEC);
+	all_see_lapsed(w, false, "a short silence raises no doubt");
+	power_cut(w, MINUTE);
+	all_see_lapsed(w, false, "nor does one of a host that had no process");
+	sim_start(w->sim, SUBJECT);
+	sim_run(w->sim, 5 * SEC);
+	power_cut(w, 20 * SEC);
+	all_see_lapsed(w, true, "a longer one does");
+	add_host(w, 0);
+	skip_time(w, DAY);
+	all_see_lapsed(w, true, "that lasts, and a new node knows it");
+	sim_start(w->sim, SUBJECT);
+	sim_run(w->sim, 5 * SEC);
+	sim_kill(w->sim, SUBJECT);
+	sim_run(w->sim, MINUTE);
+	all_see_lapsed(w, false, "its own process ends the doubt");
+}
+
+static void test_after_a_long_silence_a_kernel_may_be_anothers(void **state)
+{
+	in_each_world(kernel_returns_after_silences);
+}
+
 static void kernel_returns_during_a_pause(struct world *w)
 {
 	sim_crash(w->sim, SUBJECT);
@@ -570,6 +616,7 @@ int main(void)
 		cmocka_unit_test(test_the_age_counts_from_the_kernels_last_answer),
 		cmocka_unit_test(test_nobody_leaves_while_nobody_can_judge),
 		cmocka_unit_test(test_after_ten_minutes_a_kernel_proves_nothing),
+		cmocka_unit_test(test_after_a_long_silence_a_kernel_may_be_anothers),
 		cmocka_unit_test(test_only_a_host_that_is_still_silent_has_left),
 		cmocka_unit_test(test_a_node_that_was_away_brings_nobody_back),
 		cmocka_unit_test(test_nor_after_an_operators_order_has_expired),

@@ -95,8 +95,11 @@ void metadata_describe(const struct gossip_member *m, struct overlay_node *ret)
 {
 	struct ip_addr a = overlay_ip(&m->address);
 
-	*ret = (struct overlay_node){
-		.id = m->id, .incarnation = m->incarnation, .status = m->status, .left = m->left};
+	*ret = (struct overlay_node){.id = m->id,
+		.incarnation = m->incarnation,
+		.status = m->status,
+		.left = m->left,
+		.lapsed = m->lapsed};
 	metadata_decode(m->metadata, m->n_metadata, ret);
 	for (size_t i = 0; i < ret->n_addresses; i++)
 		if (ip_addr_cmp(&ret->addresses[i], &a) == 0)

@@ -793,8 +793,8 @@ void watch_status(
 	ip_addr_format(&node->addresses[0], buf);
 	if (liveness_only_host_answers(node->status)) {
 		e.kind = gone ? EVENT_VIPD_GONE : EVENT_VIPD_STALLED;
-		detail = xasprintf("%s: vipd %s, but the host answers, so its backends stay", buf,
-			gone ? "does not run" : "does not answer");
+		detail = xasprintf("%s: vipd %s, %s", buf,
+			gone ? "does not run" : "does not answer", liveness_host_text(node));
 		set_story(w, &e, node->addresses, strchr(detail, ' ') + 1, 0);
 	} else if (node->status == GOSSIP_STATUS_UP && liveness_only_host_answers(before)) {
 		nsec_t now = now_ns();

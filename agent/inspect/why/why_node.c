@@ -83,11 +83,12 @@ static void check_member(struct trace *t)
 		why_step(t, SEVERITY_NOTE, "start vipd there, or run vipctl forget NODE",
 			"its node has left, so only its own vipd brings the backend back");
 	else if (gone || n->status == GOSSIP_STATUS_STALLED)
-		why_step(t, SEVERITY_NOTE, "run vipctl doctor on both nodes",
-			"vipd on its node %s for %.0f s, but the host answers, so the backend "
-			"stays",
+		why_step(t, SEVERITY_NOTE,
+			n->lapsed ? "start vipd there, or run vipctl forget --force NODE"
+				  : "run vipctl doctor on both nodes",
+			"vipd on its node %s for %.0f s, %s",
 			gone ? "has not run" : "has not answered",
-			n->silent ? why_seconds_since(t, n->silent) : 0.0);
+			n->silent ? why_seconds_since(t, n->silent) : 0.0, liveness_host_text(n));
 }
 
 static void check_drain(struct trace *t, const struct drained *d)
