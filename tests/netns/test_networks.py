@@ -223,3 +223,19 @@ def test_errors_are_json_too():
             done = cluster.nodes[0].run([VIPCTL, "--json", *socket, *words.split()], check=False)
             assert json.loads(done.stdout) == {"ok": False, "error": done.stderr.strip()}
             assert done.returncode == status and text in done.stderr
+
+
+@pytest.mark.parametrize("outer, commands, options, public", [
+    ("192.168.7", "", {}, "out0"),
+    ("192.168.7", "ip address add 2001:db8:1::1/64 dev pub0 nodad; ip route replace ::/0 dev pub0", {}, "pub0"),
+    ("10.0.0", "", {}, ""),
+    ("192.168.7", "ip address add 10.7.0.1/32 dev lo", {"node_address": "10.7.0.1"}, ""),
+    ("192.168.7", "", {"contacts": "10.8.0.1"}, "")],
+    ids=["nat", "a public one first", "in the same network", "loopback", "the cluster is behind it"])
+def test_an_outer_link_with_a_private_address(own_cluster, outer, commands, options, public):
+    node = own_cluster.master
+    ip(["link add out0 up type veth peer name pub0", "link set pub0 up", f"address add {outer}.200/24 dev out0",
+        f"route replace default via {outer}.201 dev out0 src {outer}.200"], node.netns)
+    node.run(commands or "true")
+    node.start_vipd(kernel="none", masters=None, **options)
+    assert node.api("/v1/doctor")["public_link"] == public

@@ -149,7 +149,7 @@ static void find_wrong_public(const struct daemon *d, struct problems *to)
 		problem_add(to, NULL, "close_public names %s, but no link has that name", link);
 }
 
-/* init and join set close_public on every host, so only one with a public link has a problem. */
+/* close_public is on by default, so only a host with a public link has a problem. */
 static void find_open_public(const struct daemon *d, struct problems *to)
 {
 	const struct ruleset *rules = d->forwarding.ruleset;
