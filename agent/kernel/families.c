@@ -226,6 +226,14 @@ static bool does_better(const struct desired *d, const struct vip *twin, const s
 	return rank_of(d, vip) < 0 && rank_of(d, twin) > PROSPECT_AWAITED;
 }
 
+static bool has_spare_address(const struct vip *vip)
+{
+	for (size_t i = 0; i < vip->n_backends; i++)
+		if (notes_or_none(vip->backends[i].notes)->is_ipv6_spare)
+			return true;
+	return false;
+}
+
 const char *families_unused(const struct families *f, const struct node *node,
 	const struct desired *desired, const struct vip *vip)
 {
@@ -240,6 +248,9 @@ const char *families_unused(const struct families *f, const struct node *node,
 		return NULL;
 	if (rank_of(desired, vip) >= 0)
 		return "a better backend listens only on IPv4; the name leads there";
+	if (six && has_spare_address(vip))
+		return "backends with a public IPv6 address need node_address6; the name leads to "
+		       "IPv4";
 	if (vip_options_of(vip).primary)
 		return six ? "no primary listens on IPv6; the name leads to IPv4"
 			   : "no primary listens on IPv4; the name leads to IPv6";

@@ -54,9 +54,11 @@ enum reason {
 	/* An operator's drain ends the backend's connections: the time of `vipctl drain --cut-after` is up, or the
 	 * drain was forced in a VIP with the option `primary`. */
 	REASON_FORCED_OUT = 1 << 27,
+	/* The backend's address is a spare one (notes.h), and this node reaches the same server by IPv4. */
+	REASON_SPARE_ADDRESS = 1 << 28,
 };
 /* These reasons do not mean that anything is wrong with the backend. */
-#define REASONS_RESTING (REASON_STANDBY | REASON_BACKUP | REASON_FAR)
+#define REASONS_RESTING (REASON_STANDBY | REASON_BACKUP | REASON_FAR | REASON_SPARE_ADDRESS)
 #define REASONS_NOT_PRIMARY \
 	(REASON_UNMARKED | REASON_NO_PRIMARY | REASON_TIED | REASON_RIVAL | REASON_STANDBY)
 #define REASONS_OPTIONS (REASONS_NOT_PRIMARY | REASON_BACKUP | REASON_FAR)
@@ -119,6 +121,7 @@ struct judge_options {
 		/* REASONS_FAILING are not even shown. */
 		EJECT_NO
 	} eject;
+	bool has_ipv4; /* This node has an IPv4 address. */
 };
 
 /* Returns the reasons that the settings waive: they are shown, but have no effect. */

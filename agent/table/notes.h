@@ -41,6 +41,8 @@ struct primary_words {
 /* A struct of zeros means that the backend has no notes. */
 struct backend_notes {
 	struct primary_words primary;
+	/* Clients that have IPv4 are not sent to the service's IPv6 address; see node.is_address6_spare. */
+	bool is_ipv6_spare;
 	/* The next three fields are not sent to other nodes. */
 	/* The backend is on another machine than the node that offers it, and that node is down. */
 	bool orphaned;

@@ -202,9 +202,45 @@ static void find_lost_link(const struct daemon *d, struct problems *to)
 		problem_add(to, NULL, "%s", trouble);
 }
 
+/* Returns why clients come to this node's spare IPv6 address, or NULL if none do. */
+static const char *find_spare_user(const struct daemon *d, struct problems *to)
+{
+	const struct offered_list *own = services_own(d->intake.services);
+	const struct liveness *l = cluster_liveness(d->cluster);
+
+	if (!own->is_address6_spare || !own->n)
+		return NULL;
+	for (size_t i = 0; i < own->n; i++)
+		if (own->list[i].state != OFFERED_MISTAKEN && offered_needs_ipv6(&own->list[i]))
+			return own->list[i].vip;
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));) {
+		char host[HOST_STRLEN];
+
+		if (n->status == GOSSIP_STATUS_UP && n->addresses[0].family == AF_INET6)
+			return problem_copy(to, liveness_name(l, n->addresses, 0, host));
+	}
+	return NULL;
+}
+
+static void find_public_ipv6(const struct daemon *d, struct problems *to)
+{
+	const char *user = find_spare_user(d, to);
+	char address[IP_ADDR_STRLEN];
+
+	if (user)
+		problem_add(to, NULL,
+			"%s has only IPv6, so clients come to the public address %s (see "
+			"node_address6)",
+			user, ip_addr_format(&d->node.address6, address));
+}
+
 /* A lost network link has its own table so that it can be listed first: it causes many of the other problems. */
 const struct problem_kind kinds_of_link[] = {
 	{"link-lost", "link", SEVERITY_ERROR, PROBLEM_FAILS, find_lost_link,
 		"the link to the cluster is down", NODE_LINK_FIX},
+	{"public-ipv6", "link", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_public_ipv6,
+		"clients come to a public IPv6 address",
+		"set node_address6 in vipd.conf: to a private address, or to this one if its path is "
+		"safe"},
 	{0},
 };

@@ -56,7 +56,7 @@ static char *write_line(const struct problems *p, json_object *failing, json_obj
 	join(f, warnings, &between);
 	for (size_t i = 0; i < p->n && !problem; i++)
 		if (is_kind(&p->list[i], "node-drained") || is_kind(&p->list[i], "vip-degraded") ||
-			is_kind(&p->list[i], "vipd-crashed"))
+			is_kind(&p->list[i], "vipd-crashed") || is_kind(&p->list[i], "public-ipv6"))
 			fprintf(f, "; %s", p->list[i].text);
 	fclose(f);
 	return text;

@@ -137,6 +137,8 @@ static const struct reason_row rows[] = {
 	{REASON_STANDBY, 0, "standby", "it is a standby: another backend is the primary"},
 	{REASON_BACKUP, 0, "standby", "it is a backup, and another backend works"},
 	{REASON_FAR, 0, "standby", "a nearer backend works"},
+	{REASON_SPARE_ADDRESS, 0, "standby",
+		"its IPv6 address is public, and its node has not set node_address6"},
 };
 
 const char *why_loopback(

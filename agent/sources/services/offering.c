@@ -253,6 +253,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	struct backend_notes notes = {.primary = o->words,
 		.orphaned = options.elsewhere && from->down,
 		.stale = options.primary && from->stale,
+		.is_ipv6_spare = node->is_address6_spare && !offered_needs_ipv6(o),
 		.container = o->container};
 	struct offer offer = {.name = OFFER_NO_NAME,
 		.weight = weight_reason(from, o) == WEIGHT_HEALTHY,

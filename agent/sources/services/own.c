@@ -132,21 +132,28 @@ static bool is_same(const struct offered *a, const struct offered *b)
 	       ip_addr_equal(&a->address, &b->address);
 }
 
-/* Copies a service's known DNAT targets from the previous list, unless its container's address or port has changed. */
-static void carry_targets(struct offered *fresh, const struct offered_list *before)
+/* Copies what is known of a service's port from the previous list. Its DNAT targets hold only while its container's
+ * address and port stay. */
+static void carry_port(struct offered *fresh, const struct offered_list *before)
 {
 	memset(fresh->targets, 0, sizeof(fresh->targets));
+	fresh->listens_only6 = false;
 	for (size_t i = 0; i < before->n; i++) {
 		const struct offered *old = &before->list[i];
 
-		if (is_same(old, fresh) && container_port_equal(&old->container, &fresh->container))
+		if (!is_same(old, fresh))
+			continue;
+		fresh->listens_only6 = old->listens_only6;
+		if (container_port_equal(&old->container, &fresh->container))
 			memcpy(fresh->targets, old->targets, sizeof(old->targets));
 	}
 }
 
 static void gather(struct own_services *o)
 {
-	struct offered_list all = {.address = o->list.address, .address6 = o->list.address6};
+	struct offered_list all = {.address = o->list.address,
+		.address6 = o->list.address6,
+		.is_address6_spare = o->list.is_address6_spare};
 	struct claims_others others;
 	AUTO_FREE const struct offered_list **lists = hosts_lists(o->hosts, &others.n);
 	uint64_t now = (uint64_t)time(NULL), ends;
@@ -158,7 +165,7 @@ static void gather(struct own_services *o)
 	for (size_t i = 0; i < o->tagged.n; i++)
 		(void)offered_add_copy(&all, &o->tagged.list[i]);
 	for (size_t i = 0; i < all.n; i++)
-		carry_targets(&all.list[i], &o->all);
+		carry_port(&all.list[i], &o->all);
 	offered_set_backups(&all);
 	ends = claims_update(&all, &o->all, &others, now);
 	timer_at(o->claim_ends, ends ? now_ns() + (ends - now) * NSEC_PER_SEC : UINT64_MAX);
@@ -253,6 +260,21 @@ void own_services_set_tagged(
 	on_checked(o);
 }
 
+/* Returns whether the service listens at the node's spare IPv6 address alone. Without news, the last answer holds. */
+static bool listens_only6(
+	const struct offered_list *node, const struct offered *o, const struct listeners *ports)
+{
+	const struct listener *four, *six;
+
+	if (!node->is_address6_spare || o->options.elsewhere)
+		return false;
+	four = listeners_find(ports, &(struct service_key){node->address, o->port, o->protocol});
+	six = listeners_find(ports, &(struct service_key){node->address6, o->port, o->protocol});
+	if (!four || !six)
+		return o->listens_only6;
+	return four->state == LISTENING_NO && six->state != LISTENING_NO;
+}
+
 void own_services_follow_ports(
 	struct own_services *o, const struct listeners *ports, const struct target_finder *finder)
 {
@@ -260,7 +282,10 @@ void own_services_follow_ports(
 
 	for (size_t i = 0; i < o->all.n; i++) {
 		struct offered *service = &o->all.list[i];
+		bool only6 = listens_only6(&o->all, service, ports);
 
+		changed |= only6 != service->listens_only6;
+		service->listens_only6 = only6;
 		for (size_t six = 0; six < 2 && !service->options.elsewhere; six++) {
 			const struct service_key port = {six ? o->all.address6 : o->all.address,
 				service->port, service->protocol};
@@ -351,7 +376,8 @@ void own_services_update(struct own_services *o)
 {
 	const struct offered_file how = {.before = &o->list, .is_host = is_host, .userdata = o};
 	struct offered_list fresh = {.address = o->node->address,
-		.address6 = o->config->ipv6 ? o->node->address6 : (struct ip_addr){0}};
+		.address6 = o->config->ipv6 ? o->node->address6 : (struct ip_addr){0},
+		.is_address6_spare = o->config->ipv6 && o->node->is_address6_spare};
 	struct mistakes mistakes = {0};
 
 	snprintf(fresh.zone, sizeof(fresh.zone), "%s", o->config->node_zone);

@@ -138,6 +138,11 @@ bool offered_is_from(const struct offered *o, const char *program)
 	       strncmp(o->owner, program, strlen(program)) == 0;
 }
 
+bool offered_needs_ipv6(const struct offered *o)
+{
+	return o->listens_only6 || o->family == AF_INET6 || *o->vip == '[';
+}
+
 bool offered_has_checks(const struct offered_list *l)
 {
 	for (size_t i = 0; i < l->n; i++)
@@ -664,12 +669,12 @@ size_t offered_read(struct offered_list *to, const struct offered_file *file, FI
 
 /* ---- the document ---- */
 
-static void write_address(FILE *f, const struct ip_addr *a)
+static void write_address(FILE *f, const struct ip_addr *a, bool is_spare)
 {
 	char text[IP_ADDR_STRLEN];
 
 	if (a->family)
-		fprintf(f, "address %s\n", ip_addr_format(a, text));
+		fprintf(f, "address %s%s\n", ip_addr_format(a, text), is_spare ? " spare" : "");
 }
 
 static const char *const results[] = {
@@ -757,8 +762,8 @@ static char *to_text(const struct offered_list *l, bool own)
 
 	if (!f)
 		abort();
-	write_address(f, &l->address);
-	write_address(f, &l->address6);
+	write_address(f, &l->address, false);
+	write_address(f, &l->address6, l->is_address6_spare);
 	if (*l->zone)
 		fprintf(f, "zone %s\n", l->zone);
 	for (size_t i = 0; i < l->n; i++) {
@@ -771,6 +776,8 @@ static char *to_text(const struct offered_list *l, bool own)
 			fprintf(f, "fix %s\n", o->fix);
 		if (o->routers)
 			fprintf(f, "routers %s\n", o->routers);
+		if (o->listens_only6)
+			fputs("v6\n", f);
 	}
 	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
 		fprintf(f, "claim %s %s %" PRIu64 " %" PRIu64 "\n", c->owner, c->what, c->since,
@@ -844,6 +851,7 @@ static bool take_node(struct offered_list *l, const char *line)
 	if (sscanf(line, "address %45s", word) == 1) {
 		if (ip_addr_parse(word, &a) == 0)
 			*(a.family == AF_INET ? &l->address : &l->address6) = a;
+		l->is_address6_spare |= strstr(line, " spare") != NULL;
 		return true;
 	}
 	if (sscanf(line, "zone %63s", word) != 1)
@@ -948,6 +956,8 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 		take_options(o, line);
 	else if (strncmp(line, "host ", 5) == 0)
 		strcpy(o->host, options_is_host(line + 5) ? line + 5 : "");
+	else if (strcmp(line, "v6") == 0)
+		o->listens_only6 = true;
 	else if (own && strcmp(line, IF_PRIMARY_LINE) == 0)
 		o->backup_if_primary = true;
 	else if (own && strncmp(line, "listener ", 9) == 0)

@@ -17,11 +17,13 @@
  * and the node tells all others in a document of text, a line each. Readers skip lines that they do not know:
  *
  *	address 10.0.0.5
+ *	address 2001:db8::5 spare	see node.is_address6_spare
  *	zone rack-1
  *	service tcp 6379 redis:6379 redis 1767225600
- *	at 10.0.0.50			these three belong to the service right before them
+ *	at 10.0.0.50			these four belong to the service right before them
  *	with weight=2
  *	host shop.example.com
+ *	v6				it needs the spare address
  *
  * The number says when the file was written, in s since 1970. A service with a check has one more word for the last
  * result: "new", "never" (only failures), "ok" or "bad". A line begins with "offer" instead of "service" where nodes of
@@ -113,6 +115,9 @@ struct offered {
 	char *fix;      /* of a mistake; NULL: nothing to say */
 	char *problem;  /* why it is in its state; NULL: nothing to say */
 	uint8_t family; /* its port is open only in this one; 0: in both */
+	/* It listens at its node's spare IPv6 address, and not at the IPv4 address. Its line is not counted in
+	 * SERVICES_TEXT_MAX, so over 450 such services with the longest texts would not fit into the document. */
+	bool listens_only6;
 	/* Only its own node knows the rest. */
 	uint64_t file; /* a hash of the path */
 	unsigned int line;
@@ -143,6 +148,7 @@ struct offered_room {
 
 struct offered_list {
 	struct ip_addr address, address6; /* AF_UNSPEC: none */
+	bool is_address6_spare;           /* as in struct node */
 	char zone[ZONE_NAME_MAX + 1];     /* the node's; "": none */
 	size_t n, n_text;
 	struct offered *list; /* owned */
@@ -181,6 +187,8 @@ struct programs {
 
 /* Whether tags of this program offer it: "nomad". */
 bool offered_is_from(const struct offered *o, const char *program);
+/* Whether clients can reach it only by IPv6. */
+bool offered_needs_ipv6(const struct offered *o);
 bool offered_has_checks(const struct offered_list *l);
 bool offered_has_addresses(const struct offered_list *l);
 
