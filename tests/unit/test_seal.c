@@ -72,6 +72,52 @@ static void meet(struct pair *p, nsec_t now)
 	assert_true(gossip_addr_equal(&o.from, &at_a));
 }
 
+static void test_a_renewed_boot_is_asked_and_ends_the_old_one(void **state)
+{
+	struct pair p = pair_new();
+	uint8_t old[SEAL_PACKET_MAX];
+	size_t n;
+
+	meet(&p, S);
+	n = from_a(&p, "old", old);
+	seal_renew(p.a, 2 * S, 1);
+	meet(&p, 2 * S);
+	assert_int_equal(at_b_opens(&p, 2 * S, old, n).verdict, SEAL_REPLY);
+	pair_free(&p);
+}
+
+static void fill_with_ones(void *const bytes, const size_t n)
+{
+	memset(bytes, 1, n);
+}
+
+/* Two copies of a machine may get the same random numbers. */
+static void test_copies_renew_to_different_keys(void **state)
+{
+	static randombytes_implementation repeating = {.buf = fill_with_ones};
+	const struct {
+		nsec_t now;
+		uint64_t wall;
+		bool is_same;
+	} copies[] = {{S, 1, true}, {S + 1, 1, false}, {S, 2, false}};
+
+	randombytes_set_implementation(&repeating);
+	for (size_t i = 0; i < ARRAY_SIZE(copies); i++) {
+		struct pair one = pair_new(), other = pair_new();
+		uint8_t first[SEAL_PACKET_MAX], second[SEAL_PACKET_MAX];
+		size_t n;
+
+		seal_renew(one.a, S, 1);
+		seal_renew(other.a, copies[i].now, copies[i].wall);
+		n = from_a(&one, "hello", first);
+		from_a(&other, "hello", second);
+		assert_int_equal(memcmp(first + n - 16, second + n - 16, 16) == 0, copies[i].is_same);
+		pair_free(&one);
+		pair_free(&other);
+	}
+	randombytes_set_implementation(&randombytes_sysrandom_implementation);
+}
+
 static void test_new_boot_is_asked(void **state)
 {
 	struct pair p = pair_new();
@@ -667,6 +713,8 @@ int main(void)
 		cmocka_unit_test(test_removed_key_leaves_other_challenges),
 		cmocka_unit_test(test_removed_key_ends_its_links),
 		cmocka_unit_test(test_zeros_are_no_key),
+		cmocka_unit_test(test_a_renewed_boot_is_asked_and_ends_the_old_one),
+		cmocka_unit_test(test_copies_renew_to_different_keys),
 		cmocka_unit_test(test_link_tampering),
 	};
 

@@ -8,6 +8,7 @@
  *	links.c            TCP connections that carry links
  *	probes.c           checks whether a host's kernel answers
  *	forgotten.c        keeps out the nodes that operators have forgotten
+ *	restored.c         notices that the machine may have been restored with its memory
  *	sockets.c          sockets and addresses, and what errors say about this node's own path
  *	metadata.c         what a node says about itself, as bytes
  */
@@ -31,6 +32,13 @@ struct forgotten_node {
 	uint64_t id, incarnation;
 };
 
+struct restored {
+	nsec_t checked; /* the last look at the clocks; 0: none yet */
+	uint64_t checked_wall_us;
+	nsec_t sleep;            /* from the last turn to the timer */
+	nsec_t next_for_unheard; /* Until then, restored_note_unheard() does nothing. */
+};
+
 struct engine {
 	struct overlay_queues queues;
 	sd_event *loop;
@@ -41,6 +49,7 @@ struct engine {
 	nsec_t turned_at;             /* the end of the last turn */
 	unsigned int n_since_turn;    /* events of the loop */
 	struct seal *seal;
+	struct restored restored;
 	/* IPv4 and IPv6 */
 	struct gossip_addr self[2]; /* family 0: not by that family */
 	struct overlay_route route;
@@ -98,6 +107,8 @@ void links_abort(struct engine *e, const struct gossip_effect *effect);
 bool links_flush(struct engine *e);
 /* Ends the links of keys that were removed from the key file. */
 void links_end_stale(struct engine *e);
+/* Encrypts nothing more for the present links, and lets gossip replace them. */
+void links_renew(struct engine *e);
 /* Tells gossip which links wait for acknowledgements. For every turn. */
 void links_watch(struct engine *e);
 void links_describe(const struct engine *e, struct overlay_snapshot *s);
@@ -113,6 +124,13 @@ void forgotten_add(struct engine *e, uint64_t id, uint64_t incarnation);
 void forgotten_remove(struct engine *e, uint64_t id);
 /* Lets gossip forget those that it knows. For every turn. */
 void forgotten_check(struct engine *e);
+
+/* --- restored.c -------------------------------------------------------------- */
+
+/* Renews the boot nonce and the links if the clocks have leapt. For every event, before it is handled. */
+void restored_check_clocks(struct engine *e, nsec_t now);
+/* A neighbour gets no datagram of ours. It may drop them as replays, so this renews the boot nonce. */
+void restored_note_unheard(struct engine *e);
 
 /* --- sockets.c --------------------------------------------------------------- */
 

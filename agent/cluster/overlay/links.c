@@ -35,6 +35,8 @@
 #define ACCEPT_PAUSE (100 * NSEC_PER_MSEC)
 /* Links of a key that was removed end at random times within this one. */
 #define STALE_LINK_TIME (10 * NSEC_PER_SEC)
+/* A spent link ends then if gossip could not replace it, so that the other side calls. A new link takes three steps. */
+#define SPENT_LINK_TIME (4 * GOSSIP_ANSWER_TIME)
 /* Between two looks at links with unacknowledged bytes, at least. They need no timer: each heartbeat makes a turn. */
 #define WATCH_INTERVAL (100 * NSEC_PER_MSEC)
 /* A link that has got no acknowledgement for so long is reported: gossip has failed to replace it. */
@@ -45,6 +47,7 @@ struct link {
 	uint32_t handle; /* 0: accepted, and the other side has not proved the key yet */
 	int fd;
 	bool connecting, told_open, closing;
+	bool spent;         /* Its next nonce may have been used, so it only receives. */
 	size_t n_collected; /* bytes since the last attempt to write */
 	nsec_t connected_at;
 	size_t n_unacknowledged; /* at the last look, and all that was written since */
@@ -358,7 +361,7 @@ void links_send(struct engine *e, const struct gossip_effect *effect)
 {
 	struct link *l = find_link(e, effect->link);
 
-	if (!l || !l->told_open)
+	if (!l || !l->told_open || l->spent)
 		return;
 	seal_link_send(l->seal, effect->bytes, effect->n_bytes);
 	l->n_collected += effect->n_bytes;
@@ -511,6 +514,25 @@ void links_end_stale(struct engine *e)
 	}
 }
 
+/*
+ * To close the open links would cut this node off for a moment. So links_watch() reports them as stuck: gossip opens a new
+ * link beside each, and both ends then fetch what they have missed.
+ */
+void links_renew(struct engine *e)
+{
+	for (struct link *l = e->links, *next; l; l = next) {
+		next = l->next;
+		l->spent = l->told_open;
+		if (!l->told_open && !l->connecting) {
+			link_broke(l, GOSSIP_CLOSE_ERROR);
+		} else if (sd_event_source_get_enabled(l->timer, NULL) == 0) {
+			sd_event_source_set_time_relative(l->timer, SPENT_LINK_TIME / NSEC_PER_USEC);
+			sd_event_source_set_enabled(l->timer, SD_EVENT_ONESHOT);
+		}
+	}
+	e->links_watched = 0;
+}
+
 int links_init(struct engine *e)
 {
 	int r = sd_event_add_time(
@@ -535,7 +557,10 @@ void links_watch(struct engine *e)
 	for (struct link *l = e->links; l; l = l->next) {
 		int left;
 
-		if (!l->told_open || !l->n_unacknowledged || ioctl(l->fd, SIOCOUTQ, &left) < 0)
+		if (l->spent)
+			engine_must(gossip_link_waiting(e->gossip, now, l->handle, NSEC_NEVER));
+		if (l->spent || !l->told_open || !l->n_unacknowledged ||
+			ioctl(l->fd, SIOCOUTQ, &left) < 0)
 			continue;
 		if ((size_t)left < l->n_unacknowledged)
 			l->waits_since = now;

@@ -152,6 +152,8 @@ static nsec_t tell_known_neighbours(struct engine *e)
 			ids[n++] = neighbour.id;
 		if (neighbour.since > newest)
 			newest = neighbour.since;
+		if (neighbour.unheard)
+			restored_note_unheard(e);
 	}
 	qsort(ids, n, sizeof(*ids), cmp_id);
 	if (n == e->n_neighbours && memcmp(ids, e->neighbours, n * sizeof(*ids)) == 0)
@@ -326,6 +328,7 @@ static void turn(struct engine *e)
 	deadline = gossip_deadline(e->gossip);
 	if (e->refused && deadline > e->turned_at + RETRY_EVERY)
 		deadline = e->turned_at + RETRY_EVERY;
+	e->restored.sleep = deadline > e->turned_at ? deadline - e->turned_at : 0;
 	sd_event_source_set_time(e->timer, deadline / NSEC_PER_USEC);
 	sd_event_source_set_enabled(e->timer, SD_EVENT_ONESHOT);
 }
@@ -631,6 +634,7 @@ void *engine_run(void *engine)
 	struct engine *e = engine;
 
 	engine_set_ahead(e, true);
+	restored_check_clocks(e, now_ns());
 	turn(e);
 	while (!e->stop) {
 		int r = sd_event_prepare(e->loop);
@@ -639,6 +643,7 @@ void *engine_run(void *engine)
 		if (r == 0)
 			r = sd_event_wait(e->loop, UINT64_MAX);
 		woke = now_ns();
+		restored_check_clocks(e, woke);
 		if (r < 0 || (r > 0 && sd_event_dispatch(e->loop) < 0)) {
 			engine_say(e, LOG_ERR, "overlay: the event loop failed");
 			break;

@@ -152,6 +152,22 @@ struct seal *seal_new(const struct keys *keys, const char *cluster, uint64_t id)
 	return s;
 }
 
+void seal_renew(struct seal *s, nsec_t now, uint64_t wall)
+{
+	uint8_t input[16], random[32], output[BOOT_NONCE + sizeof(s->secret)];
+
+	/* The kernel's generator was restored too, and may repeat its numbers. Then only the clocks differ. */
+	put64(input, now);
+	put64(input + 8, wall);
+	randombytes_buf(random, sizeof(random));
+	crypto_generichash(output, sizeof(output), input, sizeof(input), random, sizeof(random));
+	memcpy(s->own.nonce, output, BOOT_NONCE);
+	memcpy(s->secret, output + BOOT_NONCE, sizeof(s->secret));
+	sodium_memzero(random, sizeof(random));
+	sodium_memzero(output, sizeof(output));
+	own_boot(s);
+}
+
 /* Removes the waiting packet of this peer; the caller frees. NULL: none. */
 static uint8_t *take_held(struct seal *s, struct peer *p)
 {

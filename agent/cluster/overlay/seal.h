@@ -29,7 +29,7 @@
  *
  * Without the key nobody can read or change anything. But anybody can see who talks to whom, when and how
  * much. A node with the key is a member, and can lie. Whoever gets the key later can read all that was recorded under
- * it, of any boot. A machine that is restored from a snapshot of its memory repeats nonces.
+ * it, of any boot. A machine that is restored from a snapshot of its memory repeats nonces until seal_renew().
  */
 #include "agent/base/util.h"
 #include "agent/cluster/overlay/keys.h"
@@ -55,6 +55,9 @@ struct seal *seal_free(struct seal *s);
 /* Replaces the keys. A removed key opens no further datagram and completes no handshake, even if a new key has its id.
  * The caller must end the open links for which seal_link_is_current() is false. */
 void seal_set_keys(struct seal *s, const struct keys *keys);
+/* Draws a new boot nonce, and a new secret for challenges. Others take that for a restart, and send a challenge. `now`
+ * and `wall` are mixed into both. Links keep their keys, so the caller must replace them. */
+void seal_renew(struct seal *s, nsec_t now, uint64_t wall);
 const struct seal_stats *seal_stats(const struct seal *s);
 
 /* Seals n bytes (at most GOSSIP_DATAGRAM_MAX) for this destination into out. Returns the
