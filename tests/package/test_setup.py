@@ -179,7 +179,6 @@ def test_the_link_and_the_range_of_a_new_cluster(hosts):
         assert "vipd uses eth0, whose address 10.0.0.11 is private" in said
         assert first.path("/etc/vipd/vipd.conf").read_text().count("named_range = 10.64.0.0-10.79.255.255\n") == 1
         assert "lies in the range of named VIPs" in says(second, f"join {said.split()[-1]}", 1)
-        assert all("\nclose_public = yes\n" in h.path("/etc/vipd/vipd.conf").read_text() for h in (first, second))
     finally:
         first.run("ip link del pub0; ip route del 10.50.0.0/16")
         second.run("ip route del 10.70.0.0/16")
