@@ -174,7 +174,8 @@ def test_the_link_and_the_range_of_a_new_cluster(hosts):
     second.run("ip route add 10.70.0.0/16 dev eth0")
     try:
         assert "no such link" in says(first, "init --interface=eth7", 2)
-        assert "vipd uses pub0, whose address 198.51.100.1 is public" in says(first, "init")
+        assert "vipd uses eth0, whose address 10.0.0.11 is private" in says(first, "init")
+        assert "vipd uses pub0, whose address 198.51.100.1 is public" in says(first, "init --interface pub0")
         said = says(first, "init --interface eth0")
         assert "vipd uses eth0, whose address 10.0.0.11 is private" in said
         assert first.path("/etc/vipd/vipd.conf").read_text().count("named_range = 10.64.0.0-10.79.255.255\n") == 1

@@ -3,6 +3,7 @@
 
 #include <ifaddrs.h>
 
+#include "agent/base/array.h"
 #include "agent/base/node.h"
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
@@ -40,6 +41,47 @@ const char *network_address_of(const char *link, struct ip_addr *ret)
 		return "this link needs an IPv4 address, or backends are offered at that of "
 		       "another link";
 	return ret->family ? NULL : "this link has no address that other hosts can use";
+}
+
+/* A link without ARP is a dummy, which only holds addresses, unless it is a tunnel such as WireGuard's. */
+static bool may_lead_to_hosts(const struct ifaddrs *i)
+{
+	return i->ifa_flags & IFF_UP && !(i->ifa_flags & IFF_LOOPBACK) &&
+	       (!(i->ifa_flags & IFF_NOARP) || i->ifa_flags & IFF_POINTOPOINT) &&
+	       !node_is_guest_bridge(i->ifa_name);
+}
+
+size_t network_private_links(struct network_link **ret)
+{
+	struct network_link *links = NULL;
+	struct ifaddrs *list;
+	size_t n = 0;
+
+	if (getifaddrs(&list) < 0)
+		return 0;
+	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
+		struct network_link link = {0};
+		/* Each link has one entry without an IP address. */
+		bool is_link = !i->ifa_addr || i->ifa_addr->sa_family == AF_PACKET;
+
+		if (!is_link || !may_lead_to_hosts(i) ||
+			network_address_of(i->ifa_name, &link.address) ||
+			!node_is_private(&link.address))
+			continue;
+		strncpy(link.name, i->ifa_name, IF_NAMESIZE - 1);
+		*ARRAY_ADD(links, n) = link;
+	}
+	freeifaddrs(list);
+	*ret = links;
+	return n;
+}
+
+bool network_is_default(const struct ip_addr *address)
+{
+	CLEANUP(node_done) struct node node = {0};
+
+	(void)node_update(&node, &(struct node_hints){0});
+	return ip_addr_equal(node_main_address(&node), address);
 }
 
 struct ip_addr network_only_ipv6(void)

@@ -4,11 +4,25 @@
  * `vipctl init` and `join` use these functions to choose settings from this host's interfaces
  * and routes.
  */
+#include <net/if.h>
+
 #include "ipvs/model.h"
+
+struct network_link {
+	char name[IF_NAMESIZE];
+	struct ip_addr address;
+};
 
 /* Finds the interface's first address that other hosts can use, and prefers IPv4. Returns NULL
  * on success, or an error text. */
 const char *network_address_of(const char *link, struct ip_addr *ret);
+
+/* Finds the interfaces that may lead to other hosts, and whose address by network_address_of() is
+ * private. Returns their number. The caller frees the list. */
+size_t network_private_links(struct network_link **ret);
+
+/* Returns whether vipd takes this address if no setting and no other host decides. */
+bool network_is_default(const struct ip_addr *address);
 
 /* Returns this host's address if others can reach it only by IPv6. Otherwise the result has the
  * family AF_UNSPEC. */
