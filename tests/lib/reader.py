@@ -3,16 +3,22 @@
 
 A block of `console` has commands behind prompts such as `host1#` or `all#`. The lines below a command must be printed,
 in their order. A page may leave lines out, and `...` stands for any text. Times, ids, counts of
-connections and the widths of columns may differ.
+connections and the widths of columns may differ. If the page shows the question for the token, the command gets a
+terminal, and the token that `vipctl init` has printed.
 """
 import collections
 import re
+import shlex
 
 from cluster import REPO, wait_until
 
 PATIENCE = 90
 # Only on this page may a command end with status 1, which is how vipctl reports a problem.
 OUTAGE_PAGE = "docs/operate/outage.md"
+QUESTION = "Token:"
+# The answer waits for the question, because vipctl discards what was typed before it.
+ON_TERMINAL = """screen=$(mktemp)
+(timeout 60 sh -c "until grep -q {question} $screen; do sleep 0.1; done" && cat) | script -qefc {command} $screen"""
 Step = collections.namedtuple("Step", "prompt command input shown")
 # These change nothing, so they are repeated until the cluster has followed the step before.
 LOOKS = re.compile(r"vipctl (status|vips?|why|doctor|members|events|links|backends|pool list|primary \S+$)"
@@ -60,7 +66,7 @@ class Reader:
         self.hosts, self.token, self.printed = hosts, "", collections.defaultdict(list)
 
     def type(self, host, command, input=None):
-        done = host.run("cd /root; " + command.replace("TOKEN", self.token), check=False, timeout=300, input=input)
+        done = host.run("cd /root; " + command, check=False, timeout=300, input=input)
         if command.startswith("vipctl init"):
             self.token = done.stdout.split()[-1]
         self.printed[command].append(done.stdout)
@@ -68,7 +74,11 @@ class Reader:
 
     def do(self, host, step, statuses):
         def attempt():
-            done = self.type(host, step.command, step.input)
+            if QUESTION in step.shown:
+                line = ON_TERMINAL.format(question=QUESTION, command=shlex.quote(step.command))
+                done = self.type(host, line, self.token + "\n")
+            else:
+                done = self.type(host, step.command, step.input)
             said = done.stdout + done.stderr
             assert done.returncode in statuses, f"{step.command}: status {done.returncode}\n{said}"
             line = not_printed(step.shown, said)

@@ -1,15 +1,24 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Which interface vipctl init chooses, and how vipctl join gets the token. tests/package/test_setup.py has what needs
 systemd."""
+import contextlib
+import os
+import pathlib
+import pty
+import signal
+import subprocess
+import termios
 
 import pytest
 from administrator import Administrator
-from cluster import Cluster, ip
+from cluster import VIPCTL, Cluster, ip, wait_until
 
 CONFIG = "/etc/vipd/vipd.conf"
 KEY = "/etc/vipd/key"
 # Without systemd, the commands end so when they have written their files.
 WRITTEN = "the files are written"
+# Its key is all zeros.
+TOKEN = f"vipd1/{'A' * 43}/10.0.0.99/089ad84d"
 
 
 @pytest.fixture
@@ -68,3 +77,76 @@ def test_a_second_init_changes_nothing(host):
         for options in [], ["--force"]:
             assert WRITTEN in host.vipctl("init", *options)
             assert host.run("cat", CONFIG, KEY) == before
+
+
+class Terminal:
+    def __init__(self, host, *args):
+        self.fd, self.other_end = pty.openpty()
+        os.set_blocking(self.fd, False)
+        self.text = ""
+        self.process = subprocess.Popen([*host.enter, f"--net=/run/netns/{host.node.netns}", VIPCTL, *args],
+                                        stdin=self.other_end, stdout=self.other_end, stderr=self.other_end)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *error):
+        self.process.kill()
+        self.process.wait()
+        os.close(self.fd)
+        os.close(self.other_end)
+
+    def shows(self, words):
+        with contextlib.suppress(BlockingIOError):
+            self.text += os.read(self.fd, 1 << 16).decode()
+        return words in self.text
+
+    def wait_for(self, words):
+        wait_until(lambda: self.shows(words), f"the terminal shows '{words}'")
+
+    def answer(self, text):
+        self.wait_for("Token: ")
+        os.write(self.fd, text.encode())
+
+    def echoes(self):
+        return termios.tcgetattr(self.other_end)[3] & termios.ECHO
+
+
+def test_join_asks_for_the_token_until_the_host_has_a_key(host):
+    assert "needs a token" in host.vipctl("join"), "a script gets no question"
+    with Terminal(host, "join") as terminal:
+        terminal.answer(f"{TOKEN}\n")
+        terminal.wait_for(WRITTEN)
+        assert "vipd1" not in terminal.text and terminal.echoes()
+    assert host.run("cat", KEY) == "00" * 32
+    with Terminal(host, "join", "--public") as terminal:
+        terminal.wait_for(WRITTEN)
+        assert "Token" not in terminal.text
+    with Terminal(host, "join", "-") as terminal:
+        terminal.answer(f"{TOKEN}\n")
+        terminal.wait_for(WRITTEN)
+        assert "vipd1" not in terminal.text
+
+
+def test_a_question_that_gets_no_token(host):
+    for typed, error in ("\n", "this is no token"), ("\x04", "this is no token"), (f"{TOKEN[:-1]}\n", "not whole"):
+        with Terminal(host, "join") as terminal:
+            terminal.answer(typed)
+            terminal.wait_for(error)
+            assert terminal.process.wait(10) == 2 and terminal.echoes()
+    with Terminal(host, "join") as terminal:
+        terminal.wait_for("Token: ")
+        assert WRITTEN in host.vipctl("init"), "the question holds up no other command"
+        terminal.process.send_signal(signal.SIGINT)
+        assert terminal.process.wait(10) == -signal.SIGINT and terminal.echoes()
+
+
+def test_join_wipes_a_token_from_its_command_line(host):
+    host.run("mkdir", "/etc/vipd")
+    # This lock keeps the command running.
+    host.node.spawn("lock", [*host.enter, "flock", "/etc/vipd", "sh", "-c", "touch /etc/locked; exec sleep infinity"])
+    wait_until(lambda: host.run("ls", "/etc/locked") == "/etc/locked", "the folder is locked")
+    with Terminal(host, "join", TOKEN, "--public") as terminal:
+        def words():
+            return pathlib.Path(f"/proc/{terminal.process.pid}/cmdline").read_text().replace("\0", " ").split()
+        wait_until(lambda: words() == [str(VIPCTL), "join", "--public"], "ps shows no token")

@@ -119,7 +119,7 @@ def test_each_cause_has_its_fix(world, hosts):
         assert "the token names only this host" in says(first, f"join {old}", 1)
     token = init(first, "--force")
     assert "the key is wrong" in says(second, f"join {old}", 1)
-    assert "vipctl join vipd1" not in says(second, "init", 1)
+    assert "vipd1/" not in says(second, "init", 1)
 
     # It has never been a member, so it needs no --force.
     cluster.close_port(61420, [second.node])

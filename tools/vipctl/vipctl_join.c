@@ -193,8 +193,8 @@ static bool finish(const struct setup *s, bool json)
 	if (json)
 		show_json(s, works, token, findings.list);
 	else if (token)
-		printf("Run this on every other host. It has the cluster's key, so keep it "
-		       "secret:\n  vipctl join %s\n",
+		printf("On every other host, run vipctl join and paste this token. It has the "
+		       "cluster's\nkey, so keep it secret:\n  %s\n",
 			token);
 	findings_done(&findings);
 	return works && (token || !is_init);
@@ -226,6 +226,9 @@ static int set_up(const char *command, const struct options *o, int argc, char *
 	for (int i = 0; i < argc; i++)
 		s.force |= strcmp(argv[i], "--force") == 0;
 	if (!setup_is_for_host(&s, o) || !setup_take_token(&s, argc, argv))
+		return 2;
+	/* The question comes before the lock, because it may stay unanswered. */
+	if (!setup_ask_token(&s))
 		return 2;
 	lock = lock_host(&s);
 	if (lock < 0 || !setup_read_host(&s) || !setup_plan(&s))

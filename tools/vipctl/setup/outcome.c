@@ -162,13 +162,13 @@ static bool add_membership(const struct facts *f, enum company company, struct f
 		findings_add(out, SEVERITY_OK, NULL, NULL, "%s is its first host", address);
 	else if (!off && is_alone)
 		findings_add(out, SEVERITY_ERROR, NULL,
-			"run `vipctl token` on another member, and join with that. If several "
-			"hosts "
-			"have this address, first give each a node_address that the others reach",
+			"run `vipctl token` on another member, and paste it into `vipctl join -` "
+			"here. If several hosts have this address, first give each a node_address "
+			"that the others reach",
 			"the token names only this host, %s", address);
 	else if (outcome_is_rejected(f->status))
 		findings_add(out, SEVERITY_ERROR, get_text(get(overlay, "join"), "text", NULL),
-			"run `vipctl token` on a member, and `vipctl join` with that token here",
+			"run `vipctl token` on a member, and paste it into `vipctl join -` here",
 			"%s is not let in: the key is wrong, or has been replaced", address);
 	else
 		findings_add(out, SEVERITY_ERROR, NULL,

@@ -33,9 +33,12 @@ void setup_done(struct setup *s);
 __attribute__((format(printf, 2, 3))) bool setup_refuse(
 	const struct setup *s, const char *format, ...);
 
-/* Call the next five functions in this order. The arguments need not contain a token. */
+/* Call the next six functions in this order. The arguments need not contain a token. */
 bool setup_is_for_host(const struct setup *s, const struct options *o);
+/* Wipes a token that is among the arguments. */
 bool setup_take_token(struct setup *s, int argc, char **argv);
+/* Asks for the token if `join` runs on a terminal, and the host has no key. */
+bool setup_ask_token(struct setup *s);
 bool setup_read_host(struct setup *s);
 /* Decides which cluster the host will be in. */
 bool setup_plan(struct setup *s);
