@@ -41,7 +41,7 @@ static const struct {
 	[FAILURE_OTHER_KEY] = {"other-key", "another key",
 		"if a node has missed a change of the key, copy the key file to it, then: "
 		"systemctl "
-		"reload vipd. If one was rebuilt, run vipctl join --force TOKEN there, and only "
+		"reload vipd. If one was rebuilt, run vipctl join --force - there, and only "
 		"there"},
 };
 

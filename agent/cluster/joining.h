@@ -15,8 +15,8 @@ _Static_assert(JOIN_TIME > 2 * GOSSIP_ANSWER_TIME, "a connection and the proof")
 #define JOIN_TIME_ANSWERED (4 * GOSSIP_ANSWER_TIME)
 
 /* The advice that is shown on a node without the cluster's key. */
-#define JOIN_KEY_FIX                                                                             \
-	"run vipctl join TOKEN (vipctl token on a member prints it), or copy the key file from " \
+#define JOIN_KEY_FIX                                                                           \
+	"run vipctl join (vipctl token on a member shows a token), or copy the key file from " \
 	"another node with mode 600, then: systemctl reload vipd"
 
 enum join_state {

@@ -34,10 +34,10 @@ static bool key_is_missing(const struct facts *f)
 static void add_missing_key(const struct facts *f, const char *path, struct findings *out)
 {
 	bool runs = get_bool(get(f->status, "overlay"), "on");
-	AUTO_FREE char *fix = runs ? xasprintf("run vipctl join TOKEN, or copy %s from another node, "
+	AUTO_FREE char *fix = runs ? xasprintf("run vipctl join, or copy %s from another node, "
 					       "with mode 600",
 					     path)
-				   : xasprintf("run vipctl init on the first host, and vipctl join TOKEN "
+				   : xasprintf("run vipctl init on the first host, and vipctl join "
 					       "on the others. Or copy the file from another node, "
 					       "with mode 600; only if no node has a "
 					       "key: (umask 077; vipctl keygen >%s). Then: "
@@ -65,7 +65,7 @@ static void judge_key(const struct key_file *key, const char *path, struct findi
 			"others may read or write the cluster's key: vipd refuses it");
 	} else if (key->mistake) {
 		findings_add(out, SEVERITY_ERROR, key->mistake,
-			"remove it and run vipctl join TOKEN, or copy the file from a node that "
+			"remove it and run vipctl join, or copy the file from a node that "
 			"works",
 			"%s is not a file of one to three keys, each on a line", path);
 	} else {

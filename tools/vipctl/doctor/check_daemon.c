@@ -16,7 +16,7 @@ static const char *how_to_start(const struct facts *f)
 	if (f->socket_error == EACCES)
 		return "run vipctl as root: sudo vipctl doctor";
 	if (f->config_missing)
-		return "run vipctl init on the first host, and vipctl join TOKEN on the others";
+		return "run vipctl init on the first host, and vipctl join on the others";
 	if (f->config_error)
 		return "fix the configuration (vipd --check-config lists all errors), then: "
 		       "systemctl restart vipd";

@@ -3,14 +3,13 @@
 
 #include <crypt.h>
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
-#include <termios.h>
 #include <unistd.h>
 
 #include "agent/base/arena.h"
 #include "agent/base/text.h"
 #include "agent/base/util.h"
+#include "tools/vipctl/echo.h"
 #include "tools/vipctl/pool_state.h"
 
 /* HAProxy computes the hash for each request, and other sites wait meanwhile. So the method is SHA-256 with the fewest
@@ -23,9 +22,6 @@
 #define LINE_SIZE (3 + PASSWORD_MAX + 2)
 
 #define refuse(...) (tell_lines(__VA_ARGS__), NULL)
-
-/* The terminal's settings from before the prompt. A signal handler restores them. */
-static struct termios with_echo;
 
 /* Reads no further than the end of the line, because the rest of the input may be a script. */
 static const char *read_line(struct arena *arena)
@@ -49,13 +45,6 @@ static const char *read_line(struct arena *arena)
 	return arena_strdup(arena, line + skipped);
 }
 
-static void restore_echo(int number)
-{
-	(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &with_echo);
-	(void)signal(number, SIG_DFL);
-	(void)raise(number);
-}
-
 static const char *ask_twice(struct arena *arena, const char *user)
 {
 	const char *first, *second;
@@ -73,20 +62,12 @@ static const char *ask_twice(struct arena *arena, const char *user)
 
 const char *login_read_password(struct arena *arena, const char *user)
 {
-	struct termios silent;
 	const char *password;
-	sighandler_t before;
 
-	if (tcgetattr(STDIN_FILENO, &with_echo) < 0)
+	if (!echo_turn_off())
 		return read_line(arena);
-	silent = with_echo;
-	silent.c_lflag = (silent.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
-	before = signal(SIGINT, restore_echo);
-	(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent);
 	password = ask_twice(arena, user);
-	/* Flushing keeps the rest of a password that is too long from the shell. */
-	(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &with_echo);
-	(void)signal(SIGINT, before);
+	echo_turn_on();
 	return password;
 }
 
