@@ -76,11 +76,10 @@ int netconf_forwarding(void)
 	return r;
 }
 
-int netconf_watch(void)
+int netconf_subscribe(int protocol, uint32_t groups)
 {
-	const struct sockaddr_nl a = {.nl_family = AF_NETLINK,
-		.nl_groups = 1U << (RTNLGRP_IPV4_NETCONF - 1) | 1U << (RTNLGRP_IPV6_NETCONF - 1)};
-	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_ROUTE);
+	const struct sockaddr_nl a = {.nl_family = AF_NETLINK, .nl_groups = groups};
+	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, protocol);
 	int r;
 
 	if (fd < 0)
@@ -90,6 +89,12 @@ int netconf_watch(void)
 	r = -errno;
 	close(fd);
 	return r;
+}
+
+int netconf_watch(void)
+{
+	return netconf_subscribe(
+		NETLINK_ROUTE, 1U << (RTNLGRP_IPV4_NETCONF - 1) | 1U << (RTNLGRP_IPV6_NETCONF - 1));
 }
 
 /* ENOBUFS means that notifications were lost. That does no harm, because they are discarded here anyway. */

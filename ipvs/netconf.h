@@ -15,7 +15,10 @@ static inline unsigned int netconf_bit(uint8_t family)
 /* Returns the NETCONF_* bits of the families for which forwarding is on, globally or on any interface; or a negative
  * errno. */
 int netconf_forwarding(void);
-/* Returns a descriptor that becomes readable when the forwarding settings may have changed, or a negative errno. */
+/* Returns a descriptor that becomes readable when the forwarding settings may have changed, or an interface has come
+ * or gone; or a negative errno. */
 int netconf_watch(void);
-/* Discards the messages on the descriptor of netconf_watch(), so that it is no longer readable. */
+/* Returns the same for other multicast groups of a netlink protocol. `groups` has a bit for each. */
+int netconf_subscribe(int protocol, uint32_t groups);
+/* Discards the messages on such a descriptor, so that it is no longer readable. */
 void netconf_clear(int fd);

@@ -35,6 +35,9 @@
 #define LARGE 4096
 /* The value of NF_IP_PRI_CONNTRACK. Only a chain that runs before connection tracking can exempt a packet from it. */
 #define PRIORITY_CONNTRACK (-200)
+/* If Docker uses nftables, it has this table, and in it a chain for what leaves each bridge, whose name begins so. */
+#define DOCKER_TABLE "docker-bridges"
+#define DOCKER_OUT "filter-forward-out__"
 
 struct nft {
 	struct mnl_socket *socket, *news;
@@ -45,6 +48,7 @@ struct nft {
 	 * other programs cannot flush.
 	 */
 	unsigned int held;
+	unsigned int held_backends; /* Those in which that table has the set `backends`. */
 	/* A notification of another program's change may have been lost. */
 	bool missed;
 	char buffer[NFT_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
@@ -126,7 +130,8 @@ static int replace(struct nft *n, uint8_t family, const char *table, const struc
 		nft_put_table(&w, rules);
 		nft_put_addresses(&w, true, e->vips, e->n_vips);
 	}
-	if (rules && nft_rules_have_backends(rules) && strcmp(table, NFT_TABLE) == 0)
+	if (rules &&
+		(strcmp(table, NFT_TABLE) == 0 ? nft_rules_have_backends(rules) : rules->reroute))
 		nft_put_backends(&w, false, e->backends, e->n_backends);
 	return commit(n, &w);
 }
@@ -149,10 +154,12 @@ int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_ele
 
 	if (r < 0)
 		return r;
-	if (!nft_rules_have_nat(rules) ||
+	n->held_backends &= ~netconf_bit(rules->family);
+	if ((!nft_rules_have_nat(rules) && !rules->reroute) ||
 		replace(n, rules->family, NFT_TABLE_HELD, rules, elements) < 0)
 		return release(n, rules->family);
 	n->held |= netconf_bit(rules->family);
+	n->held_backends |= rules->reroute ? netconf_bit(rules->family) : 0;
 	return 0;
 }
 
@@ -173,6 +180,9 @@ int nft_add_backends(
 	struct nft_writer w = begin(n, family, NFT_TABLE);
 
 	nft_put_backends(&w, replace, list, n_list);
+	w.table = NFT_TABLE_HELD;
+	if (n->held & n->held_backends & netconf_bit(family))
+		nft_put_backends(&w, replace, list, n_list);
 	return commit(n, &w);
 }
 
@@ -259,8 +269,10 @@ struct survey {
 	uint8_t family;
 	struct nft_survey found;
 	size_t n_chains;
-	/* The chains to inspect: vipd's old iptables chains, and other programs' chains that can do DNAT or NOTRACK. */
+	/* The chains to inspect: vipd's old iptables chains, Docker's for internal networks, and other programs' chains
+	 * that can do DNAT or NOTRACK. */
 	struct nftnl_chain *chains[CHAINS_MAX];
+	bool has_docker_table;
 };
 
 static const char *table_of(const struct nftnl_chain *c)
@@ -289,6 +301,11 @@ static bool can_untrack(const struct nftnl_chain *c)
 	       nftnl_chain_get_s32(c, NFTNL_CHAIN_PRIO) <= PRIORITY_CONNTRACK;
 }
 
+static bool is_docker_chain(const struct nftnl_chain *c)
+{
+	return strcmp(table_of(c), "filter") == 0 && bridges_is_docker_chain(name_of(c));
+}
+
 static bool needs_inspection(struct survey *s, const struct nftnl_chain *c)
 {
 	uint32_t family = nftnl_chain_get_u32(c, NFTNL_CHAIN_FAMILY);
@@ -302,7 +319,9 @@ static bool needs_inspection(struct survey *s, const struct nftnl_chain *c)
 		s->found.answers |= strcmp(name_of(c), NFT_CHAIN_ANSWERS) == 0;
 		return false;
 	}
-	return can_dnat(c) || can_untrack(c) ||
+	if (family == s->family && strcmp(table_of(c), DOCKER_TABLE) == 0)
+		s->has_docker_table = true;
+	return can_dnat(c) || can_untrack(c) || (family == s->family && is_docker_chain(c)) ||
 	       (family == s->family && rules_parent_of(table_of(c), name_of(c)));
 }
 
@@ -427,6 +446,76 @@ static int sweep_chain(
 	return r == -EBUSY || r == -ENOENT ? 0 : r;
 }
 
+/* What the expressions of a rule have shown so far. */
+struct isolation {
+	/* The last expression has loaded an interface's name, and a comparison of this kind means "from this bridge". */
+	bool has_name;
+	uint32_t comparison;
+	const char *bridge;
+	uint32_t length;
+	bool drops;
+};
+
+/* A rule for an internal network drops what comes by its bridge, or in Docker's own table, what leaves by another. */
+static int on_isolating_expression(struct nftnl_expr *e, void *userdata)
+{
+	const char *name = nftnl_expr_get_str(e, NFTNL_EXPR_NAME);
+	struct isolation *i = userdata;
+
+	if (i->has_name && strcmp(name, "cmp") == 0 &&
+		nftnl_expr_get_u32(e, NFTNL_EXPR_CMP_OP) == i->comparison)
+		i->bridge = nftnl_expr_get(e, NFTNL_EXPR_CMP_DATA, &i->length);
+	i->has_name = false;
+	if (strcmp(name, "meta") == 0) {
+		uint32_t key = nftnl_expr_get_u32(e, NFTNL_EXPR_META_KEY);
+
+		i->has_name = key == NFT_META_IIFNAME || key == NFT_META_OIFNAME;
+		i->comparison = key == NFT_META_IIFNAME ? NFT_CMP_EQ : NFT_CMP_NEQ;
+	}
+	i->drops |= strcmp(name, "immediate") == 0 &&
+		    nftnl_expr_is_set(e, NFTNL_EXPR_IMM_VERDICT) &&
+		    nftnl_expr_get_u32(e, NFTNL_EXPR_IMM_VERDICT) == NF_DROP;
+	return 0;
+}
+
+struct bridge_search {
+	const char *chains; /* Only the chains whose names begin so count. */
+	struct bridges *found;
+};
+
+static int on_isolating_rule(void *userdata, const struct nlmsghdr *message)
+{
+	const struct bridge_search *search = userdata;
+	struct nftnl_rule *rule = nftnl_rule_alloc();
+	struct isolation found = {0};
+	const char *chain;
+
+	if (!rule)
+		return -ENOMEM;
+	chain = nftnl_rule_nlmsg_parse(message, rule) == 0
+			? nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN)
+			: NULL;
+	if (chain && strncmp(chain, search->chains, strlen(search->chains)) == 0)
+		nftnl_expr_foreach(rule, on_isolating_expression, &found);
+	if (found.bridge && found.drops)
+		bridges_add(search->found, found.bridge, found.length);
+	nftnl_rule_free(rule);
+	return 0;
+}
+
+/* Adds the bridges that the rules of `chain` isolate. A NULL `chain` means those of DOCKER_OUT. */
+static int find_internal(
+	struct nft *n, uint8_t family, const char *table, const char *chain, struct bridges *found)
+{
+	return batch_request(&n->questions, put_rules_request(n, family, table, chain),
+		on_isolating_rule, &(struct bridge_search){chain ?: DOCKER_OUT, found});
+}
+
+int nft_read_internal(struct nft *n, struct bridges *found)
+{
+	return find_internal(n, AF_INET, NFT_TABLE, NFT_CHAIN_INTERNAL, found);
+}
+
 static int walk_chains(struct nft *n, uint8_t family, bool sweep, struct nft_survey *ret)
 {
 	struct survey s = {.family = family};
@@ -438,7 +527,9 @@ static int walk_chains(struct nft *n, uint8_t family, bool sweep, struct nft_sur
 	for (size_t i = 0; i < s.n_chains; i++) {
 		const struct nftnl_chain *c = s.chains[i];
 
-		if (r == 0 && can_untrack(c)) {
+		if (r == 0 && is_docker_chain(c)) {
+			r = find_internal(n, family, table_of(c), name_of(c), &s.found.internal);
+		} else if (r == 0 && can_untrack(c)) {
 			r = list_rules(n, c, NULL, l);
 			s.found.notrack |= l->any_untracks;
 		} else if (r == 0 && !can_dnat(c)) {
@@ -451,6 +542,8 @@ static int walk_chains(struct nft *n, uint8_t family, bool sweep, struct nft_sur
 		nftnl_chain_free(s.chains[i]);
 	}
 	free(l);
+	if (r == 0 && s.has_docker_table)
+		r = find_internal(n, family, DOCKER_TABLE, NULL, &s.found.internal);
 	if (r == 0)
 		*ret = s.found;
 	return r;

@@ -41,8 +41,11 @@ struct nft_survey {
 	bool foreign_dnat; /* Another table has rules in a chain that can translate destinations. */
 	bool notrack;      /* Another table can keep the host's own packets from being tracked. */
 	bool old_rules;    /* nftables has rules that a vipd has made through iptables (rules.h). */
+	struct bridges internal; /* Docker's rules isolate these. */
 };
 int nft_survey(struct nft *n, uint8_t family, struct nft_survey *ret);
+/* Adds the bridges that vipd's own chain NFT_CHAIN_INTERNAL names. Returns 0 or a negative errno. */
+int nft_read_internal(struct nft *n, struct bridges *found);
 /* Removes the rules that a vipd has made through iptables. That works even if iptables cannot print their table. */
 int nft_sweep(struct nft *n, uint8_t family);
 

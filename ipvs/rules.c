@@ -28,6 +28,7 @@
 struct chain {
 	const char *table, *name, *parent;
 	bool only_vips; /* the jump is for packets to addresses of VIPs; others pay one rule */
+	bool reroutes;  /* it exists only with that option */
 };
 
 static const struct chain chains[] = {
@@ -35,8 +36,10 @@ static const struct chain chains[] = {
 	{"nat", "VIPD-OUTPUT", "OUTPUT"},
 	{"nat", "VIPD-POSTROUTING", "POSTROUTING"},
 	{"filter", "VIPD-INPUT", "INPUT", true},
+	{"mangle", "VIPD-REROUTE", "OUTPUT", .reroutes = true},
+	{"raw", "VIPD-FLIP", "OUTPUT", .reroutes = true},
 };
-static const char *const tables[] = {"nat", "filter"};
+static const char *const tables[] = {"nat", "filter", "mangle", "raw"};
 
 const char *rules_parent_of(const char *table, const char *chain)
 {
@@ -50,7 +53,25 @@ struct rules {
 	size_t n;
 	char text[MAX_RULES][RULE_MAX]; /* without "-A CHAIN " */
 	char jump[RULE_MAX];            /* the parent's rule that leads here */
+	const struct bridges *internal; /* a rule for each comes before `text`; NULL: none */
+	uint8_t family;
 };
+
+static size_t count_rules(const struct rules *r)
+{
+	return r->n + (r->internal ? r->internal->n : 0);
+}
+
+static const char *rule_text(const struct rules *r, size_t i, char buffer[static RULE_MAX])
+{
+	size_t n_internal = count_rules(r) - r->n;
+
+	if (i >= n_internal)
+		return r->text[i - n_internal];
+	snprintf(buffer, RULE_MAX, "-i %s -m set --match-set %s dst,dst -j DROP",
+		r->internal->list[i].name, r->family == AF_INET6 ? "vipd6" : "vipd");
+	return buffer;
+}
 
 __attribute__((format(printf, 2, 3))) static void add(struct rules *r, const char *format, ...)
 {
@@ -86,14 +107,20 @@ static void input_rules(const struct rules_options *o, struct rules *r)
 static struct rules wanted_rules(const struct rules_options *o, const struct chain *c)
 {
 	const char *set = o->family == AF_INET6 ? "vipd6" : "vipd";
-	struct rules r = {0};
+	struct rules r = {.family = o->family};
 
+	if (c->reroutes) {
+		snprintf(r.jump, sizeof(r.jump), "-p udp -m ipvs --ipvs -j %s", c->name);
+		add(&r, "-j MARK --set-xmark 0x%x/0x0", o->mark);
+		return r;
+	}
 	if (c->only_vips)
 		snprintf(r.jump, sizeof(r.jump), "-m set --match-set %s dst -j %s",
 			address_set(o->family), c->name);
 	else
 		snprintf(r.jump, sizeof(r.jump), "-j %s", c->name);
 	if (strcmp(c->parent, "INPUT") == 0) {
+		r.internal = o->internal;
 		input_rules(o, &r);
 	} else if (strcmp(c->parent, "POSTROUTING") == 0) {
 		if (o->masquerade)
@@ -143,7 +170,7 @@ static bool line_is(const char *line, const char *text)
 static void read_line(
 	const struct chain *c, const struct rules *want, const char *line, struct found *f)
 {
-	char plain[64], declaration[64];
+	char plain[64], declaration[64], buffer[RULE_MAX];
 	const char *rest;
 
 	snprintf(plain, sizeof(plain), "-j %s", c->name);
@@ -152,7 +179,8 @@ static void read_line(
 		f->declared = true;
 	rest = rule_of(line, c->name);
 	if (rest) {
-		if (f->n_rules >= want->n || !line_is(rest, want->text[f->n_rules]))
+		if (f->n_rules >= count_rules(want) ||
+			!line_is(rest, rule_text(want, f->n_rules, buffer)))
 			f->same = false;
 		f->n_rules++;
 	}
@@ -179,7 +207,7 @@ static struct found find_chain(const struct chain *c, const struct rules *want, 
 		else if (in_table)
 			read_line(c, want, line, &f);
 	}
-	if (f.n_rules != want->n)
+	if (f.n_rules != count_rules(want))
 		f.same = false;
 	return f;
 }
@@ -192,11 +220,11 @@ static bool is_unreadable(const char *table, const char *saved)
 	return strstr(saved, remark);
 }
 
-const char *rules_unreadable_table(const char *saved)
+const char *rules_unreadable_table(const char *saved, bool reroute)
 {
-	for (size_t i = 0; i < N(tables); i++)
-		if (is_unreadable(tables[i], saved))
-			return tables[i];
+	for (size_t i = 0; i < N(chains); i++)
+		if ((reroute || !chains[i].reroutes) && is_unreadable(chains[i].table, saved))
+			return chains[i].table;
 	return NULL;
 }
 
@@ -228,6 +256,23 @@ bool rules_have_notrack(const char *saved)
 	return false;
 }
 
+bool rules_find_internal(const char *saved, struct bridges *internal)
+{
+	for (const char *line = saved; *line; line += strcspn(line, "\n"), line += *line == '\n') {
+		size_t n = strcspn(line, "\n");
+		const char *link = memmem(line, n, " -i ", 4);
+		char chain[32];
+
+		if (!link || link[-1] == '!' || !memmem(line, n, " -j DROP", 8) ||
+			strncmp(line, "-A ", 3) != 0)
+			continue;
+		snprintf(chain, sizeof(chain), "%.*s", (int)strcspn(line + 3, " \n"), line + 3);
+		if (bridges_is_docker_chain(chain))
+			bridges_add(internal, link + 4, strcspn(link + 4, " \n"));
+	}
+	return strstr(saved, "\n:DOCKER ");
+}
+
 /* --- writing --------------------------------------------------------------- */
 
 static bool jump_is_right(const struct found *f)
@@ -252,8 +297,10 @@ static void delete_jumps(
 static void write_chain(
 	FILE *out, const struct chain *c, const struct rules *want, const struct found *f)
 {
-	for (size_t i = 0; i < want->n; i++)
-		fprintf(out, "-A %s %s\n", c->name, want->text[i]);
+	char buffer[RULE_MAX];
+
+	for (size_t i = 0; i < count_rules(want); i++)
+		fprintf(out, "-A %s %s\n", c->name, rule_text(want, i, buffer));
 	if (jump_is_right(f))
 		return;
 	delete_jumps(out, c, want, f);
@@ -301,19 +348,6 @@ static int finish(FILE *out, char **text, char **ret)
 	return 0;
 }
 
-int rules_script(const struct rules_options *options, const char *saved, char **ret)
-{
-	char *text = NULL;
-	size_t n;
-	FILE *out = open_memstream(&text, &n);
-
-	if (!out)
-		return -ENOMEM;
-	for (size_t i = 0; i < N(tables); i++)
-		write_table(out, options, tables[i], saved);
-	return finish(out, &text, ret);
-}
-
 static void remove_table(FILE *out, uint8_t family, const char *table, const char *saved)
 {
 	const struct rules_options options = {.family = family};
@@ -334,6 +368,30 @@ static void remove_table(FILE *out, uint8_t family, const char *table, const cha
 	}
 	if (begun)
 		fputs("COMMIT\n", out);
+}
+
+static bool is_wanted(const struct rules_options *o, const char *table)
+{
+	for (size_t i = 0; i < N(chains); i++)
+		if (strcmp(chains[i].table, table) == 0 && (o->reroute || !chains[i].reroutes))
+			return true;
+	return false;
+}
+
+int rules_script(const struct rules_options *options, const char *saved, char **ret)
+{
+	char *text = NULL;
+	size_t n;
+	FILE *out = open_memstream(&text, &n);
+
+	if (!out)
+		return -ENOMEM;
+	for (size_t i = 0; i < N(tables); i++)
+		if (is_wanted(options, tables[i]))
+			write_table(out, options, tables[i], saved);
+		else
+			remove_table(out, options->family, tables[i], saved);
+	return finish(out, &text, ret);
 }
 
 int rules_removal(uint8_t family, const char *saved, char **ret)

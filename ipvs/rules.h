@@ -9,7 +9,10 @@
  *                    and kept from the DNAT rules of port mappings
  *   nat OUTPUT       the node's own connections: kept from those rules
  *   nat POSTROUTING  what was marked leaves with the node's address
- *   filter INPUT     a packet to a VIP's address on a port that no VIP has: rejected at once
+ *   filter INPUT     a packet to a VIP's address on a port that no VIP has: rejected at once;
+ *                    one to a VIP from an internal network of containers: dropped
+ *   raw OUTPUT       only with `reroute`: a datagram that IPVS sends has its mark changed,
+ *   mangle OUTPUT    and changed back, so that the kernel routes it again and applies IPsec policies
  *
  * Of these rules only those of masquerading make the kernel track connections. While nothing does, no packet
  * enters the chains of nat.
@@ -18,6 +21,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "bridges.h"
+
 /* The built-in chain that leads to one of vipd's; NULL if `chain` is none of those, or is NULL. */
 const char *rules_parent_of(const char *table, const char *chain);
 
@@ -25,6 +30,8 @@ struct rules_options {
 	uint8_t family;  /* AF_INET: iptables; AF_INET6: ip6tables */
 	bool masquerade; /* false: no rules for containers behind the node */
 	uint32_t mark;   /* the bit(s) of the packet mark that mean "masquerade this" */
+	bool reroute;
+	const struct bridges *internal; /* NULL: none */
 };
 
 /* The input of iptables-restore --noflush that brings the tables from `saved` (the output of
@@ -37,8 +44,10 @@ int rules_removal(uint8_t family, const char *saved, char **ret);
 
 /* The table that iptables-save has left out because it cannot print a rule of it, or NULL. rules_script() writes nothing
  * there: it cannot tell whether its jumps exist. */
-const char *rules_unreadable_table(const char *saved);
+const char *rules_unreadable_table(const char *saved, bool reroute);
 /* Whether other programs have rules that can translate destinations. */
 bool rules_have_foreign_dnat(const char *saved);
 /* Whether they can keep the host's own packets from being tracked. */
 bool rules_have_notrack(const char *saved);
+/* Adds the bridges that Docker's rules isolate, if they exist. Returns whether Docker has rules at all. */
+bool rules_find_internal(const char *saved, struct bridges *internal);

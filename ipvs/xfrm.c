@@ -2,6 +2,7 @@
 #include "xfrm.h"
 
 #include "batch.h"
+#include "netconf.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>
@@ -53,7 +54,7 @@ static int on_policy(void *userdata, const struct nlmsghdr *message)
 		return -EBADMSG;
 	/* Copy the struct, because it has 64-bit fields and netlink aligns its payload to only 4 bytes. */
 	memcpy(&info, mnl_nlmsg_get_payload(message), sizeof(info));
-	if (info.dir != XFRM_POLICY_OUT || info.sel.sport_mask || info.sel.dport_mask)
+	if (info.dir != XFRM_POLICY_OUT)
 		return 0;
 	policy = (struct xfrm_policy){
 		.source = to_address((uint8_t)info.sel.family, &info.sel.saddr),
@@ -61,16 +62,17 @@ static int on_policy(void *userdata, const struct nlmsghdr *message)
 		.source_length = info.sel.prefixlen_s,
 		.destination_length = info.sel.prefixlen_d,
 		.protocol = info.sel.proto,
-		.priority = info.priority};
+		.priority = info.priority,
+		.blocks = info.action == XFRM_POLICY_BLOCK,
+		.is_narrow = info.sel.sport_mask || info.sel.dport_mask};
 	mnl_attr_for_each(a, message, sizeof(info))
 	{
 		uint16_t type = mnl_attr_get_type(a);
 
-		/*
-		 * Skip policies for one mark or XFRM interface. The first 32 bits of XFRMA_MARK are the mark's value.
-		 */
-		if ((type == XFRMA_MARK || type == XFRMA_IF_ID) && mnl_attr_get_u32(a))
+		if (type == XFRMA_IF_ID && mnl_attr_get_u32(a))
 			return 0;
+		/* The first 32 bits of XFRMA_MARK are the mark's value. */
+		policy.is_narrow |= type == XFRMA_MARK && mnl_attr_get_u32(a);
 		policy.transforms |= type == XFRMA_TMPL && info.action == XFRM_POLICY_ALLOW;
 	}
 	r->fn(r->userdata, &policy);
@@ -95,4 +97,9 @@ int xfrm_each_policy(xfrm_fn fn, void *userdata)
 	batch_done(&b);
 	close(fd);
 	return r;
+}
+
+int xfrm_watch(void)
+{
+	return netconf_subscribe(NETLINK_XFRM, 1U << (XFRMNLGRP_POLICY - 1));
 }

@@ -11,9 +11,14 @@ struct xfrm_policy {
 	uint32_t priority;
 	/* The policy applies IPsec. Otherwise it passes or blocks packets as they are. */
 	bool transforms;
+	bool blocks;
+	bool is_narrow; /* The policy is only for one port or one packet mark. */
 };
 typedef void (*xfrm_fn)(void *userdata, const struct xfrm_policy *policy);
 
-/* Calls `fn` for each policy for outgoing packets. It leaves out those for one port, mark or XFRM interface, which is
- * how tunnels with an interface use IPsec. It needs CAP_NET_ADMIN. Returns 0 or a negative errno. */
+/* Calls `fn` for each policy for outgoing packets. It leaves out those of an XFRM interface, which apply to all that
+ * is routed there. It needs CAP_NET_ADMIN. Returns 0 or a negative errno. */
 int xfrm_each_policy(xfrm_fn fn, void *userdata);
+/* Returns a descriptor that becomes readable when a policy has changed, or a negative errno. It makes the kernel load
+ * the module xfrm_user. netconf_clear() discards its messages. */
+int xfrm_watch(void);

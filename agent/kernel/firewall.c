@@ -26,6 +26,13 @@ struct firewall {
 	uint8_t family;          /* of the check under way; AF_UNSPEC: none */
 	bool removing;
 	unsigned int masquerade, masquerade_next; /* families: of the last check; of the next */
+	bool reroute, reroute_next, has_tried_reroute;
+	bool has_docker, has_new_links;
+	/* What the rules of IPv4 and IPv6 were last written for, or found with. */
+	struct extras {
+		bool reroute;
+		struct bridges internal;
+	} in_place[2], wanted; /* `wanted` is of the family under way */
 	bool was_there; /* the rules were in place once: if they are wrong now, others have changed them */
 	/* What the check under way has found. It goes to `stats` when the check ends. */
 	unsigned int n_read;
@@ -44,6 +51,7 @@ static void finished(struct firewall *f)
 {
 	f->family = AF_UNSPEC;
 	f->was_there |= !f->error;
+	f->has_tried_reroute = f->reroute;
 	if (f->last_error && !f->error)
 		log_notice("firewall: the rules are complete again");
 	free(f->last_error);
@@ -104,12 +112,17 @@ static bool masquerades(const struct firewall *f, unsigned int families)
 /* Whether rules that are wrong were changed by others, rather than wanted differently. */
 static bool is_repair(const struct firewall *f)
 {
-	return f->was_there && !masquerades(f, f->masquerade ^ f->stats.masqueraded);
+	const struct extras *was = &f->in_place[f->family == AF_INET6];
+
+	return f->was_there && !masquerades(f, f->masquerade ^ f->stats.masqueraded) &&
+	       was->reroute == f->wanted.reroute &&
+	       bridges_equal(&was->internal, &f->wanted.internal);
 }
 
 /* The rules of this family are as the check wants them. */
 static void in_place(struct firewall *f)
 {
+	f->in_place[f->family == AF_INET6] = f->wanted;
 	if (!masquerades(f, f->masquerade ^ f->stats.masqueraded))
 		return;
 	f->stats.masqueraded ^= netconf_bit(f->family);
@@ -148,10 +161,19 @@ static void restore(struct firewall *f, const char *script)
 	}
 }
 
+static struct bridges list_internal(const struct firewall *f)
+{
+	struct bridges all = f->stats.internal;
+
+	bridges_add_podman(&all);
+	return all;
+}
+
 static void on_saved(void *userdata, const struct process_result *result)
 {
 	struct firewall *f = userdata;
-	struct rules_options options = {f->family, masquerades(f, f->masquerade), f->options.mark};
+	struct rules_options options = {f->family, masquerades(f, f->masquerade), f->options.mark,
+		f->reroute, &f->wanted.internal};
 	AUTO_FREE char *script = NULL;
 	int r;
 
@@ -166,7 +188,11 @@ static void on_saved(void *userdata, const struct process_result *result)
 		f->stats.foreign_dnat |= netconf_bit(f->family);
 	if (f->family == AF_INET)
 		f->stats.notrack = rules_have_notrack(result->output);
-	if (!f->removing && rules_unreadable_table(result->output))
+	bridges_update(&f->stats.internal, NULL);
+	f->has_docker = rules_find_internal(result->output, &f->stats.internal) ||
+			(f->has_docker && f->family == AF_INET6);
+	f->wanted = (struct extras){f->reroute, list_internal(f)};
+	if (!f->removing && rules_unreadable_table(result->output, f->reroute))
 		failed(f, tool(f, "iptables-save", "ip6tables-save"),
 			"cannot print a table that nft has changed, so vipd leaves it alone");
 	r = f->removing ? rules_removal(f->family, result->output, &script)
@@ -203,12 +229,33 @@ void firewall_check(struct firewall *f)
 	if (f->family != AF_UNSPEC)
 		return;
 	f->masquerade = f->removing ? 0 : f->masquerade_next;
+	f->reroute = f->reroute_next;
+	f->has_new_links = false;
 	check_family(f, AF_INET);
 }
 
 void firewall_set_masquerade(struct firewall *f, unsigned int families)
 {
 	f->masquerade_next = families;
+}
+
+void firewall_set_reroute(struct firewall *f, bool on)
+{
+	f->reroute_next = on;
+}
+
+bool firewall_awaits_reroute(const struct firewall *f)
+{
+	return f->reroute_next && !f->has_tried_reroute;
+}
+
+/* Nothing reports Docker's rules in legacy iptables. But they are there before a container gets its interface. */
+void firewall_note_links(struct firewall *f)
+{
+	const struct bridges now = list_internal(f);
+
+	f->has_new_links |=
+		f->has_docker || (!f->removing && !bridges_equal(&now, &f->wanted.internal));
 }
 
 void firewall_set_removing(struct firewall *f, bool removing)
@@ -218,7 +265,8 @@ void firewall_set_removing(struct firewall *f, bool removing)
 
 bool firewall_is_behind(const struct firewall *f)
 {
-	return f->masquerade != f->masquerade_next;
+	return f->has_new_links || (!f->removing && (f->masquerade != f->masquerade_next ||
+							    f->reroute != f->reroute_next));
 }
 
 struct firewall *firewall_new(sd_event *loop, const struct firewall_options *options,

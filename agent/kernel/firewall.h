@@ -9,6 +9,7 @@
 
 #include "agent/base/util.h"
 #include "agent/table/vip_table.h"
+#include "ipvs/bridges.h"
 #include "ipvs/netconf.h"
 
 struct firewall;
@@ -33,6 +34,7 @@ struct firewall_stats {
 	unsigned int blocked;        /* those in which the host's firewall keeps containers from VIPs */
 	unsigned int foreign_dnat;   /* those in which other programs' rules can translate destinations */
 	bool notrack;                /* theirs can keep the host's IPv4 packets from being tracked */
+	struct bridges internal;     /* those that Docker's rules in iptables isolate, or did */
 };
 
 struct firewall *firewall_new(sd_event *loop, const struct firewall_options *options,
@@ -40,9 +42,15 @@ struct firewall *firewall_new(sd_event *loop, const struct firewall_options *opt
 struct firewall *firewall_free(struct firewall *f); /* takes NULL; returns NULL */
 /* The families (NETCONF_*) that the next checks masquerade. At first there are none. */
 void firewall_set_masquerade(struct firewall *f, unsigned int families);
+/* Whether the next checks write the rules for IPsec (rules.h). */
+void firewall_set_reroute(struct firewall *f, bool on);
+/* Whether those are wanted, and no check has tried to write them yet. */
+bool firewall_awaits_reroute(const struct firewall *f);
+/* An interface has come or changed. If it may be an internal network's, that takes another check. */
+void firewall_note_links(struct firewall *f);
 /* Whether the next checks remove the rules instead. */
 void firewall_set_removing(struct firewall *f, bool removing);
-/* Whether the last check began with other families, so that it takes another one. */
+/* Whether the last check began with other wishes or interfaces, so that it takes another one. */
 bool firewall_is_behind(const struct firewall *f);
 /* Checks and repairs the rules, and then calls `checked`. Does nothing during another check. */
 void firewall_check(struct firewall *f);

@@ -11,6 +11,7 @@
 #include "agent/kernel/desired.h"
 #include "agent/kernel/fallback.h"
 #include "agent/kernel/former.h"
+#include "agent/kernel/ipsec.h"
 #include "agent/kernel/lingering.h"
 #include "agent/kernel/collisions/protection.h"
 #include "agent/kernel/reconcile.h"
@@ -70,11 +71,13 @@ struct forwarding {
 	struct stale_udp *stale_udp;     /* likewise */
 	struct namespaces *namespaces; /* NULL: the operator wants none */
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
+	struct ipsec ipsec;
+	bool awaits_reroute;           /* the first UDP VIP waits for the rules that apply IPsec policies */
 	bool paused;                   /* by a flush: nothing is programmed */
 	bool stopping;                 /* the last audits end while the rest is freed */
 	sd_event_source *drain_tick, *ramp_tick, *glance_tick, *linger_tick;
 	nsec_t last_glance_cost;
-	sd_event_source *netconf; /* hears when IP forwarding is switched; NULL: of no interest */
+	sd_event_source *netconf; /* hears when IP forwarding is switched, or an interface comes; may be NULL */
 };
 
 /* Opens the kernel and reads it. Everything except the handler must outlive it. 0 or a negative errno (logged). */

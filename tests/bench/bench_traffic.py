@@ -310,6 +310,9 @@ def report(cluster, ways, arguments):
     for way, at in ways.items():
         print(f"{way:26}" + "".join(f"{statistics.median(rates[load][at]):15.0f}  {ratio(load, way, 'direct'):.3f}  "
                                     f"{median_ratio(rates[load][at], rates[load][direct[way]]):.3f}" for load in LOADS))
+    print("noise, as the widest range of one way's rounds: " + ", ".join(
+        f"{name} {max((max(r) - min(r)) / statistics.median(r) for r in rates[load].values()):.1%}"
+        for load, name in LOADS.items()))
     for way, other, least in TARGETS:
         if way in ways and other in ways:
             guest.verdict(f"new connections: '{way}' against '{other}'", ratio("connect", way, other), least)

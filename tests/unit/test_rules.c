@@ -161,8 +161,10 @@ static void test_a_table_that_cannot_be_printed_is_left_alone(void **state)
 	const char *saved = "# Table `filter' is incompatible, use 'nft' tool.\n" NAT;
 
 	assert_null(script(&options, saved));
-	assert_string_equal(rules_unreadable_table(saved), "filter");
-	assert_null(rules_unreadable_table(FILTER NAT));
+	assert_string_equal(rules_unreadable_table(saved, false), "filter");
+	assert_null(rules_unreadable_table(FILTER NAT, true));
+	assert_null(rules_unreadable_table("# Table `raw' is incompatible", false));
+	assert_string_equal(rules_unreadable_table("# Table `raw' is incompatible", true), "raw");
 }
 
 static void test_rules_of_others(void **state)
@@ -174,6 +176,50 @@ static void test_rules_of_others(void **state)
 	assert_true(rules_have_notrack("*raw\n-A mine -p tcp -j CT --notrack\n"));
 	assert_false(rules_have_notrack("*raw\n-A OUTPUT -j CT --helper ftp\n"
 					"-A PREROUTING -p tcp --syn -j CT --notrack\n"));
+}
+
+#define REROUTE                                                                         \
+	"*mangle\n:VIPD-REROUTE - [0:0]\n-A OUTPUT -p udp -m ipvs --ipvs -j VIPD-REROUTE\n" \
+	"-A VIPD-REROUTE -j MARK --set-xmark 0x100000/0x0\nCOMMIT\n"                    \
+	"*raw\n:VIPD-FLIP - [0:0]\n-A OUTPUT -p udp -m ipvs --ipvs -j VIPD-FLIP\n"      \
+	"-A VIPD-FLIP -j MARK --set-xmark 0x100000/0x0\nCOMMIT\n"
+
+static void test_the_rules_for_ipsec_come_and_go(void **state)
+{
+	const struct rules_options reroute = {AF_INET, true, 0x100000, .reroute = true};
+	char *come = script(&reroute, FILTER NAT), *go = script(&options, FILTER NAT REROUTE);
+
+	assert_non_null(strstr(come, "-I OUTPUT 1 -p udp -m ipvs --ipvs -j VIPD-FLIP\n"));
+	assert_non_null(strstr(come, "-I OUTPUT 1 -p udp -m ipvs --ipvs -j VIPD-REROUTE\n"));
+	assert_null(script(&reroute, FILTER NAT REROUTE));
+	assert_non_null(strstr(go, "-X VIPD-FLIP\n"));
+	assert_non_null(strstr(go, "-X VIPD-REROUTE\n"));
+	assert_null(strstr(go, "VIPD-INPUT"));
+	free(come);
+	free(go);
+}
+
+/* The loopback interface stands in for a bridge, because only one that exists counts. */
+static void test_internal_networks(void **state)
+{
+	struct bridges found = {0};
+	const struct rules_options internal = {AF_INET, true, 0x100000, .internal = &found};
+
+	assert_false(rules_find_internal(FILTER NAT, &found));
+	assert_true(rules_find_internal(
+		"*filter\n:DOCKER - [0:0]\n-A DOCKER-USER -i lo -j DROP\n"
+		"-A DOCKER-ISOLATION-STAGE-1 -i lo ! -o lo -j DOCKER-ISOLATION-STAGE-2\n"
+		"-A DOCKER-INTERNAL ! -s 172.18.0.0/16 ! -i lo -o lo -j DROP\n"
+		"-A DOCKER-INTERNAL ! -d 172.19.0.0/16 -i br-absent -j DROP\n",
+		&found));
+	assert_int_equal(found.n, 0);
+	(void)rules_find_internal(
+		"-A DOCKER-ISOLATION-STAGE-1 ! -d 172.18.0.0/16 -i lo -j DROP\n", &found);
+	assert_int_equal(found.n, 1);
+	assert_null(script(&internal, NAT FILTER_HEAD
+		"-A INPUT " JUMP
+		"-A VIPD-INPUT -i lo -m set --match-set vipd dst,dst -j DROP\n" FILTER_RULES
+		"COMMIT\n"));
 }
 
 int main(void)
@@ -190,6 +236,8 @@ int main(void)
 		cmocka_unit_test(test_removal),
 		cmocka_unit_test(test_a_table_that_cannot_be_printed_is_left_alone),
 		cmocka_unit_test(test_rules_of_others),
+		cmocka_unit_test(test_the_rules_for_ipsec_come_and_go),
+		cmocka_unit_test(test_internal_networks),
 	};
 
 	return cmocka_run_group_tests_name("rules", tests, NULL, NULL);
