@@ -349,6 +349,19 @@ static void check_own_address(struct walk *w, const struct place *p, const char 
 		step(w, otherwise, NULL, "no node has the address %s", address);
 }
 
+/* No report says whether a node has `close_public`. */
+static void check_internal(struct walk *w, const struct place *p, const struct request *r)
+{
+	if (!node_is_usable(&r->address) || node_is_private(&r->address) || is_own(p->pool, &r->address) ||
+		!pool_is_internal(p->pool, frontend_of(p)))
+		return;
+	FOR_INSTANCES (instance, p->listed)
+		if (!node_is_private(&instance->address))
+			return;
+	step(w, SEVERITY_WARNING, "use a node's private address, or name the clients in the frontend's allow",
+		"a pool with the role * refuses clients at public addresses, unless its node has close_public = no");
+}
+
 /* The URL has an address of the pool, or a name that may lead to any, or a node that must run the pool. */
 static void check_address(struct walk *w, const struct place *p, const struct request *r)
 {
@@ -949,7 +962,7 @@ static void propose_request(struct walk *w, const struct place *p, const struct 
 	const struct pool_backend *b)
 {
 	const struct pool_frontend *f = frontend_of(p);
-	bool anywhere = strcmp(f->address, "0.0.0.0") == 0 || strcmp(f->address, "::") == 0;
+	bool anywhere = pool_address_is_any(f->address);
 	const struct listed_instance *instance = NULL;
 	char at[2][IP_ADDR_STRLEN];
 
@@ -992,6 +1005,7 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 	if (!check_frontend(w, p, r))
 		return;
 	check_nodes(w, p, r);
+	check_internal(w, p, r);
 	if (r->tls && pool_ends_tls(f))
 		check_certificate(w, p, r);
 	if (route_redirects(f, &seen) || found.action == WISH_REDIRECTS) {

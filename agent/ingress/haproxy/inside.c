@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#include "agent/ingress/haproxy/inside.h"
+
+#include "agent/base/node.h"
+#include "agent/base/util.h"
+#include "agent/config.h"
+
+/* The Internet routes none of these networks. */
+#define PRIVATE CONFIG_PRIVATE_NETWORKS(" ") " 100.64.0.0/10 169.254.0.0/16 fe80::/10"
+
+/* Clears the host's bits, so that a new temporary address of the node causes no reload. */
+static struct prefix network_of(struct prefix p)
+{
+	for (size_t bit = p.length; bit < 8 * sizeof(p.address.bytes); bit++)
+		p.address.bytes[bit / 8] &= (uint8_t) ~(0x80 >> bit % 8);
+	return p;
+}
+
+struct inside inside_of_node(const struct config *config, const struct node *node)
+{
+	const struct ip_addr *own = node_main_address(node);
+	struct inside in = {.refuses_others = true, .has_outer_link = *node->public_link};
+
+	/* A cluster at public addresses has no inside. Until the node has an address, it may get a private one. */
+	if (!config->close_public.on || (node_is_usable(own) && !node_is_private(own)))
+		return (struct inside){0};
+	if (in.has_outer_link)
+		in.addresses[0] = *own;
+	in.addresses[1] = config->node_address6;
+	/* The networks of an outer link may have the provider's other customers. */
+	for (size_t i = 0; i < node->n_subnets && !in.has_outer_link; i++) {
+		const struct prefix *lan = &node->subnets[i];
+
+		if (lan->address.family == AF_INET6 && !node_is_private(&lan->address) &&
+			!prefixes_cover(in.lans, in.n_lans, &lan->address) &&
+			in.n_lans < INSIDE_LANS_MAX)
+			in.lans[in.n_lans++] = network_of(*lan);
+	}
+	return in;
+}
+
+static void put_address(FILE *out, const struct ip_addr *address)
+{
+	char text[IP_ADDR_STRLEN];
+
+	if (address->family)
+		fprintf(out, "\tacl vipd_inside dst %s\n", ip_addr_format(address, text));
+}
+
+void inside_put_clients(FILE *out, const char *network)
+{
+	char text[PREFIX_STRLEN];
+	struct prefix p;
+
+	if (prefix_parse(network, &p) == 0)
+		fprintf(out, "\tacl vipd_inside src %s\n", prefix_format(&p, text));
+}
+
+void inside_put_pool(FILE *out, const struct pool *p)
+{
+	put_address(out, &p->address);
+	put_address(out, &p->address6);
+	for (size_t i = 0; i < p->n_proxies; i++)
+		inside_put_clients(out, p->proxies[i]);
+}
+
+void inside_put_refusal(FILE *out, const struct inside *in, const char *action)
+{
+	char text[PREFIX_STRLEN];
+
+	for (size_t i = 0; i < ARRAY_SIZE(in->addresses); i++)
+		put_address(out, &in->addresses[i]);
+	for (size_t i = 0; i < in->n_lans; i++)
+		inside_put_clients(out, prefix_format(&in->lans[i], text));
+	fprintf(out,
+		"\tacl vipd_inside src_is_local\n"
+		"\t%s unless vipd_inside or { dst " PRIVATE " }%s\n",
+		action, in->has_outer_link ? " { src " PRIVATE " }" : "");
+}
