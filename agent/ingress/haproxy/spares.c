@@ -570,19 +570,41 @@ char *spares_map(const struct spares_wanted *w)
 	return text;
 }
 
+/* Of these hosts only the marked routes count. */
+static void find_marked_hosts(const struct spares_wanted *w, struct strset *ret)
+{
+	for (size_t i = 0; i < w->n; i++)
+		for (size_t k = 0; k < w->apps[i].n_routes; k++) {
+			const char *key = wish_key(w->apps[i].routes[k]);
+
+			if (wish_has_scheme(key, false))
+				(void)strset_add(ret, key, strcspn(key, ":"));
+		}
+}
+
+static bool serves_https(const struct strset *marked, const char *route)
+{
+	if (wish_is_any_case(route) || wish_action_of(route) != WISH_SERVES)
+		return false;
+	return wish_has_scheme(route, true) || strset_find(marked, route, strcspn(route, ":/")) == STRSET_NONE;
+}
+
 void spares_write_hosts(const struct pool *pool, const struct slots *tasks, FILE *out)
 {
 	struct spares_wanted *w = spares_wanted_new(pool, tasks);
+	struct strset marked;
 
+	strset_init(&marked, w->arena);
+	find_marked_hosts(w, &marked);
 	for (size_t i = 0; i < w->n; i++) {
 		const struct app *a = &w->apps[i];
 		const char *id = str_or(strchr(a->service, '/'), "/") + 1; /* "shop/web:0" */
 
 		for (size_t k = 0; k < a->n_routes; k++)
-			if (!wish_is_any_case(a->routes[k]) &&
-				wish_action_of(a->routes[k]) == WISH_SERVES)
+			if (serves_https(&marked, a->routes[k]))
 				fprintf(out, "%.*s /%.*s\n", (int)strcspn(a->routes[k], ":/"),
 					a->routes[k], (int)strcspn(id, "/:\n"), id);
 	}
+	strset_done(&marked);
 	spares_wanted_free(w);
 }

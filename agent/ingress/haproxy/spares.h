@@ -83,6 +83,6 @@ struct pool *spares_extend_free(struct pool *extended); /* takes NULL; returns N
 void spares_add_tasks(const struct spares_wanted *w, struct slots *to);
 /* Where requests go: "example.com/ POOL.app:17", one a line, sorted. Caller frees. */
 char *spares_map(const struct spares_wanted *w);
-/* Writes "HOST OWNER" for the hosts that applications publish by this pool, one a line. Applications in one top-level folder of
+/* Writes "HOST OWNER" for the hosts that applications publish by HTTPS in this pool, one a line. Applications in one top-level folder of
  * Marathon have the same owner. */
 void spares_write_hosts(const struct pool *pool, const struct slots *tasks, FILE *out);

@@ -44,6 +44,11 @@ bool wish_is_marked(const char *route)
 	return strncmp(route + strcspn(route, ":/"), ":HTTP", 5) == 0;
 }
 
+bool wish_has_scheme(const char *route, bool tls)
+{
+	return str_starts_with(route + strcspn(route, ":/"), tls ? ":HTTPS/" : ":HTTP/");
+}
+
 const char *wish_unmark(struct arena *arena, const char *route)
 {
 	if (wish_action_of(route) != WISH_SERVES)

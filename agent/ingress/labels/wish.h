@@ -36,6 +36,8 @@ const char *wish_key(const char *route);
 /* The other way round. */
 const char *wish_with_action(struct arena *arena, enum wish_action action, const char *key);
 bool wish_is_marked(const char *route);
+/* Whether a marked route is for this scheme. */
+bool wish_has_scheme(const char *route, bool tls);
 /* The route without its scheme, if it serves requests; otherwise NULL. */
 const char *wish_unmark(struct arena *arena, const char *route);
 /* What HAProxy looks for among marked routes; NULL: the path has "." or "..", which could lead out of a route. */
