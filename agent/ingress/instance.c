@@ -34,8 +34,11 @@ static char *copy_of(const char *text)
 
 static struct router_policy copy_policy(const struct router_policy *p)
 {
-	return (struct router_policy){
-		copy_of(p->entry_points), copy_of(p->middlewares), p->has_https, p->is_behind_tls};
+	struct router_policy copy = *p;
+
+	copy.entry_points = copy_of(p->entry_points);
+	copy.middlewares = copy_of(p->middlewares);
+	return copy;
 }
 
 static char *list_logins(const struct pool *p)

@@ -125,8 +125,9 @@ static bool is_of_tasks(struct gathering *g, const char *route)
 
 /* Adds each route of the Traefik routers in `text` to the competing routes in g->claims, unless a service's
  * configuration file or a Mesos application has the route's host name. `vip` serves the routes, or is NULL if nothing
- * does. */
-static void claim(struct gathering *g, const char *text, const char *owner, const struct vip *vip)
+ * does. `upgrades` says that the routes come from the tag vipd.host. */
+static void claim(struct gathering *g, const char *text, const char *owner, const struct vip *vip,
+	bool upgrades)
 {
 	struct router r;
 
@@ -137,8 +138,8 @@ static void claim(struct gathering *g, const char *text, const char *owner, cons
 		for (size_t i = 0; i < r.n_routes; i++)
 			if (!has_host(&g->to->of_files, r.routes[i]) &&
 				!is_of_tasks(g, r.routes[i]))
-				*ARRAY_ADD(g->claims, g->n) =
-					(struct routing_claim){r.routes[i], kept, owner, vip};
+				*ARRAY_ADD(g->claims, g->n) = (struct routing_claim){
+					r.routes[i], kept, owner, vip, upgrades};
 	}
 }
 
@@ -169,6 +170,7 @@ static void take_files(struct gathering *g, const struct vip *v)
 			continue;
 		(void)strset_number(&g->to->of_files, o->host);
 		add_route(g->to, arena_printf(g->to->arena, "%s/", o->host), v);
+		add_route(g->to, arena_printf(g->to->arena, "%s" WISH_UPGRADE, o->host), v);
 	}
 }
 
@@ -184,7 +186,7 @@ static void take_tags(struct gathering *g, const struct vip *v, unsigned int kin
 		if (routes && strcmp(routes, last) != 0 &&
 			kinds & (traefik ? VIPS_OF_TRAEFIK : VIPS_OF_HOST)) {
 			last = routes;
-			claim(g, strchrnul(routes, ' '), v->backends[k].framework_id, v);
+			claim(g, strchrnul(routes, ' '), v->backends[k].framework_id, v, !traefik);
 		}
 	}
 }
@@ -255,7 +257,7 @@ struct host_routes vips_routes(
 	for (size_t i = 0; i < n; i++)
 		take_tags(&g, vips[i].vip, kinds);
 	for (size_t i = 0; i < table->n_idle && kinds & VIPS_OF_TRAEFIK; i++)
-		claim(&g, table->idle[i].text, table->idle[i].framework_id, NULL);
+		claim(&g, table->idle[i].text, table->idle[i].framework_id, NULL, false);
 	for (size_t i = 0; i < table->n_idle; i++)
 		if (has_router(&r, table->idle[i].text, false))
 			(void)strset_number(&r.guarded, table->idle[i].task);

@@ -70,6 +70,10 @@ static const struct {
 		"redirects nor rewrites, add it to the pool's traefikIgnoredMiddlewares"},
 	[ROUTER_NO_HTTPS] = {"no-https", "allows only HTTPS, and the pool has no frontend for that",
 		"give the pool a frontend with the protocol HTTPS, or trustedProxies"},
+	[ROUTER_REDIRECTS_AWAY] = {"redirects-away",
+		"redirects to HTTPS, and the pool has no frontend for that; only requests with "
+		"X-Forwarded-Proto: https are served",
+		"give the pool a frontend with the protocol HTTPS, or trustedProxies"},
 };
 
 /* ---- lists of names ---- */
@@ -163,6 +167,8 @@ struct router_verdict router_judge(const struct router *r, const struct router_p
 		v.fault = ROUTER_MIDDLEWARE;
 	else if (!v.fault && v.schemes == ROUTER_HTTPS && !policy->has_https)
 		v.fault = ROUTER_NO_HTTPS;
+	else if (!v.fault && r->redirects && !policy->has_https && !policy->takes_proxy_protocol)
+		v.fault = ROUTER_REDIRECTS_AWAY;
 	return v;
 }
 
@@ -206,6 +212,8 @@ struct rejection router_explain(
 		label = label_of(arena, r, "middlewares");
 		about = find_middleware(r, policy);
 		about = arena_strndup(arena, about, strcspn(about, ","));
+	} else if (fault == ROUTER_REDIRECTS_AWAY) {
+		label = label_of(arena, r, "middlewares");
 	} else if (fault >= ROUTER_ENTRY_POINT) {
 		label = label_of(
 			arena, r, fault == ROUTER_NO_HTTPS && r->tls ? "tls" : "entrypoints");

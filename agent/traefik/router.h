@@ -48,6 +48,7 @@ enum router_fault {
 	ROUTER_TLS_ON_PLAIN,
 	ROUTER_MIDDLEWARE,
 	ROUTER_NO_HTTPS,
+	ROUTER_REDIRECTS_AWAY,
 	_ROUTER_FAULT_N,
 };
 
@@ -88,6 +89,8 @@ struct router_policy {
 	bool has_https;
 	/* Only a load balancer in front of the pool ends TLS, so HTTPS requests arrive at the entry point `web`. */
 	bool is_behind_tls;
+	/* A frontend takes the PROXY protocol, so a load balancer in front may have ended TLS. */
+	bool takes_proxy_protocol;
 };
 #define ROUTER_POLICY_DEFAULT ((struct router_policy){"", "", true})
 
@@ -106,7 +109,8 @@ struct router_verdict router_judge(const struct router *r, const struct router_p
 /* Returns whether everybody may see the router's pages, even if the pool lacks the HTTPS frontend to serve them. */
 static inline bool router_is_open(struct router_verdict v)
 {
-	return v.fault == ROUTER_OK || v.fault == ROUTER_NO_HTTPS;
+	return v.fault == ROUTER_OK || v.fault == ROUTER_NO_HTTPS ||
+	       v.fault == ROUTER_REDIRECTS_AWAY;
 }
 
 /* Stands for the routes of a router whose hosts are not known. */

@@ -242,7 +242,7 @@ static struct spares *write_files(
 	struct spares *s = spares_lay_out(none, w, &(struct spares_ports){can_have});
 	struct pool *extended = spares_extend(p, s);
 	struct slots *all = slots_new();
-	AUTO_FREE char *apps = spares_write(s), *map = spares_map(w), *text = NULL;
+	AUTO_FREE char *apps = spares_write(s), *map = spares_map(w, NULL), *text = NULL;
 
 	slots_copy_group(all, slots_find(tasks, GROUP));
 	spares_add_tasks(w, all);
@@ -296,7 +296,7 @@ static void test_an_application_is_read_back_and_kept(void **state)
 	assert_non_null(slot_group_find(slots_find(tasks, GROUP), &six));
 	w = spares_wanted_new(p, tasks);
 	assert_int_equal(spares_place(spares, w), 0);
-	map = spares_map(w);
+	map = spares_map(w, NULL);
 	assert_string_equal(map, "a.com:HTTP/admin -\n"
 				 "a.com:HTTP/ lb.app:1\n"
 				 "a.com:HTTP/pay lb.to:https\n"

@@ -58,7 +58,7 @@ static size_t place(struct spares **s, struct slots *tasks, bool reload, const c
 		*s = spares_read(text);
 	}
 	n_missing = spares_place(*s, w);
-	made = spares_map(w);
+	made = spares_map(w, NULL);
 	assert_string_equal(made, map);
 	spares_wanted_free(w);
 	slots_free(tasks);

@@ -22,6 +22,9 @@
 
 /* Returns HAProxy's expression for the host name that a client asks for: the Host header, or the SNI of TLS. */
 const char *dispatch_host(const struct pool_frontend *f);
+/* Writes a frontend's lines that note whether a load balancer in front may have ended TLS. They have to come before
+ * the client's headers are removed. Without them, no name from vipd.host is redirected. */
+void dispatch_put_scheme(FILE *out, const struct pool *p, const struct pool_frontend *f);
 /* Writes the last lines of a frontend, which choose the backend. */
 void dispatch_put_frontend(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f);

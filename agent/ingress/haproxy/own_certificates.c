@@ -755,6 +755,71 @@ static json_object *index_frontend(const struct haproxy_settings *settings, cons
 	return index;
 }
 
+/* Returns the certificate in `index` that is for this host name, or NULL. */
+static json_object *find_for_host(json_object *index, const char *host)
+{
+	AUTO_FREE char *wildcard = xasprintf("*%s", strchrnul(host, '.'));
+
+	return json_object_object_get(index, host) ?: json_object_object_get(index, wildcard);
+}
+
+/* Adds those of `hosts` to `trusted` for which the frontend has a valid certificate that is not self-signed. An ACME
+ * certificate is known by its file's name, because to read thousands would delay each change of HAProxy. */
+static void add_trusted(const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_frontend *f, json_object *hosts, json_object *trusted)
+{
+	AUTO_JSON json_object *ordered = pool_has_own_certificate(f) ? list_ordered(settings) : NULL;
+	AUTO_JSON json_object *others = json_object_new_object(), *index = NULL;
+
+	json_object_object_foreach(hosts, host, unused)
+	{
+		bool is_ordered = json_object_object_get_ex(ordered, host, NULL);
+
+		json_object_object_add(is_ordered ? trusted : others, host, unused);
+	}
+	if (json_object_object_length(others))
+		index = index_frontend(settings, p, f, others);
+	json_object_object_foreach(others, other, none)
+	{
+		const struct site_certificate c = site_certificate_read(find_for_host(index, other));
+
+		if (c.expires > time(NULL) && !str_equal(c.issuer, CERTIFICATE_SELF_SIGNED))
+			json_object_object_add(trusted, other, none);
+	}
+}
+
+json_object *own_certificates_upgraded(const struct haproxy_settings *settings,
+	const struct pool *p, const struct spares_wanted *wanted)
+{
+	AUTO_JSON json_object *hosts = spares_upgrades(wanted);
+	json_object *trusted = json_object_new_object();
+	const struct pool_frontend *to = NULL;
+
+	/* A pool has one map, so the first frontend decides. Usually the second is its twin for IPv6. */
+	for (size_t i = 0; i < p->haproxy->n_frontends && !to; i++)
+		to = pool_find_upgrade(p, &p->haproxy->frontends[i]);
+	if (to && json_object_object_length(hosts))
+		add_trusted(settings, p, to, hosts, trusted);
+	return trusted;
+}
+
+static void mark_upgraded(const struct haproxy_settings *settings, const struct pool *p,
+	const struct slots *tasks, json_object *sites)
+{
+	struct spares_wanted *wanted = spares_wanted_new(p, tasks);
+	AUTO_JSON json_object *upgraded = own_certificates_upgraded(settings, p, wanted);
+
+	json_object_object_foreach(sites, host, found)
+	{
+		struct site_certificate c = site_certificate_read(found);
+
+		c.redirects = found && json_object_object_get_ex(upgraded, host, NULL);
+		if (c.redirects)
+			json_object_object_add(sites, host, site_certificate_write(&c));
+	}
+	spares_wanted_free(wanted);
+}
+
 /* Adds the frontend's host names as keys to `sites`. Returns an object with only the keys that are new, which the
  * caller releases. */
 static json_object *add_hosts(const struct pool *p, const struct pool_frontend *f,
@@ -799,13 +864,10 @@ json_object *own_certificates_of_sites(
 			index = index_frontend(settings, p, f, hosts);
 		json_object_object_foreach(hosts, host, found)
 		{
-			AUTO_FREE char *wildcard = xasprintf("*%s", strchrnul(host, '.'));
-
-			if (!json_object_object_get_ex(index, host, &found) &&
-				!json_object_object_get_ex(index, wildcard, &found))
-				found = json_object_object_get(index, "");
+			found = find_for_host(index, host) ?: json_object_object_get(index, "");
 			json_object_object_add(sites, host, json_object_get(found));
 		}
 	}
+	mark_upgraded(settings, p, tasks, sites);
 	return sites;
 }

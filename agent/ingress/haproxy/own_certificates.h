@@ -11,6 +11,7 @@
 #include <json-c/json.h>
 
 #include "agent/ingress/haproxy/haproxy_config.h"
+#include "agent/ingress/haproxy/spares.h"
 #include "agent/ingress/pool/report.h"
 
 /* Brings the copies and each pool's crt-list up to date. Removes the copies that no pool names, unless a host has no
@@ -27,6 +28,10 @@ void own_certificates_report(
  * own_certificates_report(). The caller releases the object. */
 json_object *own_certificates_copies(const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_faults *faults);
+/* Returns an object whose keys are the host names that this node redirects to HTTPS, because they want that
+ * (WISH_UPGRADE) and have a valid certificate that is not self-signed. The caller releases the object. */
+json_object *own_certificates_upgraded(const struct haproxy_settings *settings,
+	const struct pool *p, const struct spares_wanted *wanted);
 /* Returns the map pool_report.sites: the certificate of each host name, whether it is the operator's or
  * an ordered one. The caller releases the object. */
 json_object *own_certificates_of_sites(

@@ -541,10 +541,34 @@ static const char *line_of(struct arena *arena, const char *pool, size_t place, 
 
 		return arena_printf(arena, "%s %s.%s", route, pool, backend);
 	}
+	if (wish_is_upgrade(route))
+		return NULL;
 	return wish_is_marked(route) ? arena_printf(arena, "%s " MAP_NOWHERE, wish_key(route)) : NULL;
 }
 
-char *spares_map(const struct spares_wanted *w)
+json_object *spares_upgrades(const struct spares_wanted *w)
+{
+	json_object *hosts = json_object_new_object();
+
+	for (size_t i = 0; i < w->n; i++)
+		for (size_t k = 0; k < w->apps[i].n_routes; k++) {
+			const char *route = w->apps[i].routes[k];
+			AUTO_FREE char *host = wish_is_upgrade(route) ? xstrndup(route, strcspn(route, ":")) : NULL;
+
+			if (host)
+				json_object_object_add(hosts, host, NULL);
+		}
+	return hosts;
+}
+
+static bool awaits_certificate(const char *route, json_object *upgraded)
+{
+	AUTO_FREE char *host = wish_is_upgrade(route) ? xstrndup(route, strcspn(route, ":")) : NULL;
+
+	return host && !json_object_object_get_ex(upgraded, host, NULL);
+}
+
+char *spares_map(const struct spares_wanted *w, json_object *upgraded)
 {
 	struct arena *arena = arena_new();
 	const char **lines = NULL;
@@ -557,7 +581,7 @@ char *spares_map(const struct spares_wanted *w)
 			const char *line =
 				line_of(arena, w->pool, w->apps[i].place, w->apps[i].routes[k]);
 
-			if (line)
+			if (line && !awaits_certificate(w->apps[i].routes[k], upgraded))
 				*ARRAY_ADD(lines, n) = line;
 		}
 	if (n)
@@ -584,7 +608,7 @@ static void find_marked_hosts(const struct spares_wanted *w, struct strset *ret)
 
 static bool serves_https(const struct strset *marked, const char *route)
 {
-	if (wish_is_any_case(route) || wish_action_of(route) != WISH_SERVES)
+	if (wish_is_any_case(route) || wish_is_upgrade(route) || wish_action_of(route) != WISH_SERVES)
 		return false;
 	return wish_has_scheme(route, true) || strset_find(marked, route, strcspn(route, ":/")) == STRSET_NONE;
 }

@@ -8,6 +8,7 @@
  * Between two reloads a backend serves one application only. Otherwise a request that waits for another try could reach
  * somebody else's application.
  */
+#include <json-c/json.h>
 #include <stdio.h>
 
 #include "agent/ingress/haproxy/slots.h"
@@ -81,8 +82,11 @@ struct pool *spares_extend(const struct pool *pool, const struct spares *s);
 struct pool *spares_extend_free(struct pool *extended); /* takes NULL; returns NULL */
 /* Adds the tasks of the applications to `to`, as those of their backends. */
 void spares_add_tasks(const struct spares_wanted *w, struct slots *to);
-/* Where requests go: "example.com/ POOL.app:17", one a line, sorted. Caller frees. */
-char *spares_map(const struct spares_wanted *w);
+/* An object whose keys are the hosts that want to upgrade (wish.h). Caller puts it. */
+json_object *spares_upgrades(const struct spares_wanted *w);
+/* Where requests go: "example.com/ POOL.app:17", one a line, sorted. `upgraded` has those of spares_upgrades() that have a trusted
+ * certificate, and may be NULL. Caller frees. */
+char *spares_map(const struct spares_wanted *w, json_object *upgraded);
 /* Writes "HOST OWNER" for the hosts that applications publish by HTTPS in this pool, one a line. Applications in one top-level folder of
  * Marathon have the same owner. */
 void spares_write_hosts(const struct pool *pool, const struct slots *tasks, FILE *out);

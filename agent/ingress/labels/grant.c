@@ -810,6 +810,25 @@ static void tell_routers(struct granting *g, const struct app *a)
 
 /* ---- what comes of it ---- */
 
+/* Names that would make the wish too long stay at HTTP: otherwise the application would not be published at all. */
+static void add_upgrades(struct granting *g, struct claim *c)
+{
+	AUTO_FREE char *text = wish_write(c->routes, c->n_routes, c->own_port, c->port.address, c->certificate,
+		c->port.tcp, c->port.backend);
+	size_t length = strlen(text);
+
+	for (size_t i = 0, n = c->n_routes; i < n; i++) {
+		const char *route = c->routes[i], *end = route + strcspn(route, ":/"), *upgrade;
+
+		if (strcmp(end, "/") != 0)
+			continue;
+		upgrade = arena_printf(g->arena, "%.*s" WISH_UPGRADE, (int)(end - route), route);
+		length += strlen(upgrade) + strlen(",\"\"");
+		if (length <= RECORD_WISH_MAX)
+			*ARRAY_ADD(c->routes, c->n_routes) = upgrade;
+	}
+}
+
 static void tell_wish(struct granting *g, struct claim *c)
 {
 	AUTO_FREE char *text = NULL;
@@ -825,6 +844,8 @@ static void tell_wish(struct granting *g, struct claim *c)
 			*ARRAY_ADD(c->routes, c->n_routes) = arena_printf(g->arena,
 				"%.*s" WISH_ANY_CASE "%s", (int)(path - route), route, path);
 	}
+	if (c->port.upgrades)
+		add_upgrades(g, c);
 	if (c->n_routes) /* what it had before comes in another order than what is new */
 		qsort(c->routes, c->n_routes, sizeof(*c->routes), compare_texts);
 	text = wish_write(c->routes, c->n_routes, c->own_port, c->own_port ? c->port.address : NULL,

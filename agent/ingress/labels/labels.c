@@ -582,6 +582,7 @@ static void read_host(
 	} else if (port < LABELS_PORTS_MAX) {
 		r->port = &ports[port];
 		wrong = take_hosts(r, label.value);
+		r->port->upgrades = true;
 		if (r->port->n_hosts && !r->port->groups) {
 			r->port->groups = LABELS_HOST_GROUP;
 			r->port->closed = true;

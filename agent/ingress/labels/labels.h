@@ -33,6 +33,7 @@ struct label_port {
 	bool disabled, tcp, has_mode;
 	bool withheld; /* a label that restricts access has a mistake */
 	bool any_case; /* of the paths */
+	bool upgrades; /* its hosts come from vipd.host (WISH_UPGRADE) */
 	const char *outer_path; /* that redirects of the application begin with; NULL: none */
 	bool closed;   /* the same for one that protects only its own port */
 	const char *certificate; /* as the label names it, for its own port; NULL: no TLS */

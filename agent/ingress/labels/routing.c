@@ -32,7 +32,6 @@ struct point {
 
 struct host {
 	struct arena *arena;
-	const struct router_policy *policy;
 	routing_found_t found;
 	void *userdata;
 	const char *name;
@@ -101,7 +100,7 @@ static bool is_closed_by(const struct routing_claim *c, const struct routing_cla
 	return other && !is_open(other) && strcmp(other->owner, c->owner) == 0;
 }
 
-static void decide(const struct host *h, struct point *p)
+static void decide(struct point *p)
 {
 	const struct routing_claim *plain = p->best[PLAIN], *tls = p->best[TLS];
 	const struct outcome closed = {WISH_CLOSES};
@@ -119,10 +118,8 @@ static void decide(const struct host *h, struct point *p)
 	p->outcomes[PLAIN] = closed;
 	if (!is_open(plain) || is_closed_by(plain, tls))
 		return;
-	if (redirects && h->policy->has_https)
+	if (redirects)
 		p->outcomes[PLAIN] = (struct outcome){WISH_REDIRECTS};
-	else if (redirects)
-		p->outcomes[PLAIN] = p->outcomes[TLS];
 	else if (serves(plain))
 		p->outcomes[PLAIN] = (struct outcome){WISH_SERVES, plain->target};
 }
@@ -155,7 +152,7 @@ static void find_points(struct host *h)
 				p->best[s] = c;
 	}
 	for (p = h->points; p < h->points + h->n_points; p++)
-		decide(h, p);
+		decide(p);
 }
 
 /* ---- routes ---- */
@@ -244,12 +241,22 @@ static bool filter_claims(struct host *h)
 	return has_routers;
 }
 
+static void emit_upgrade(const struct host *h)
+{
+	const struct routing_claim *c = h->points->best[PLAIN];
+
+	if (c && c->upgrades && c->target && h->points->outcomes[TLS].target == c->target)
+		h->found(h->userdata, arena_printf(h->arena, "%s" WISH_UPGRADE, h->name),
+			c->target);
+}
+
 static void resolve_host(struct host *h)
 {
 	bool has_routers = filter_claims(h);
 
 	find_points(h);
 	emit_routes_without_scheme(h);
+	emit_upgrade(h);
 	if (has_routers &&
 		(h->n_points > 1 ||
 			!are_equal(h->points->outcomes[PLAIN], h->points->outcomes[TLS]) ||
@@ -312,7 +319,7 @@ void routing_resolve(struct arena *arena, struct routing_claim *claims, size_t n
 
 		while (end < n && strncmp(claims[end].route, claims[i].route, n_name + 1) == 0)
 			end++;
-		h = (struct host){arena, policy, found, userdata,
+		h = (struct host){arena, found, userdata,
 			arena_strndup(arena, claims[i].route, n_name), end - i,
 			.claims = &claims[i]};
 		add_patterns(&h, claims, n_patterns < PATTERNS_MAX ? n_patterns : PATTERNS_MAX);

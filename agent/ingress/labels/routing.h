@@ -22,6 +22,7 @@ struct routing_claim {
 	const char *owner;
 	/* The caller's object that serves the route, such as a VIP; NULL if nothing serves it. */
 	const void *target;
+	bool upgrades; /* The claim comes from vipd.host; see WISH_UPGRADE. */
 	/* Only routing_resolve() uses the fields below. */
 	struct router_verdict verdict;
 	size_t order;

@@ -51,7 +51,7 @@ bool wish_has_scheme(const char *route, bool tls)
 
 const char *wish_unmark(struct arena *arena, const char *route)
 {
-	if (wish_action_of(route) != WISH_SERVES)
+	if (wish_action_of(route) != WISH_SERVES || wish_is_upgrade(route))
 		return NULL;
 	if (!wish_is_marked(route))
 		return route;

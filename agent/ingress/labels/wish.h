@@ -43,6 +43,16 @@ const char *wish_unmark(struct arena *arena, const char *route);
 /* What HAProxy looks for among marked routes; NULL: the path has "." or "..", which could lead out of a route. */
 const char *wish_key_for(struct arena *arena, const char *host, bool tls, const char *path);
 
+/*
+ * A name from vipd.host *upgrades*: once it has a trusted certificate, plain HTTP is redirected. Its wish has the further route
+ * "example.com:HTTP+TLS/", which no request matches. A node puts that into its map only while it has the certificate.
+ */
+#define WISH_UPGRADE ":HTTP+TLS/"
+static inline bool wish_is_upgrade(const char *route)
+{
+	return strcmp(route + strcspn(route, ":/"), WISH_UPGRADE) == 0;
+}
+
 struct wish {
 	size_t n_routes;
 	const char **routes;

@@ -159,7 +159,8 @@ struct site_certificate site_certificate_read(json_object *json)
 {
 	return (struct site_certificate){.issuer = read_text(json, "issuer"),
 		.expires = json_object_get_int64(read_member(json, "expires", json_type_int)),
-		.sha256 = read_text(json, "sha256")};
+		.sha256 = read_text(json, "sha256"),
+		.redirects = read_flag(json, "redirects")};
 }
 
 static struct pool_faults read_faults(json_object *json)
@@ -425,6 +426,7 @@ json_object *site_certificate_write(const struct site_certificate *c)
 	write_text(o, "issuer", c->issuer);
 	json_object_object_add(o, "expires", json_object_new_int64(c->expires));
 	write_text(o, "sha256", c->sha256);
+	write_flag(o, "redirects", c->redirects);
 	return o;
 }
 

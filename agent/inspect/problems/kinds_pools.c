@@ -3,6 +3,7 @@
  * nodes that run a pool. */
 #include "agent/base/arena.h"
 #include "agent/ingress/instance.h"
+#include "agent/ingress/labels/wish.h"
 #include "agent/ingress/vips.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/inspect/sites/sites.h"
@@ -202,9 +203,10 @@ static void find_hosts_without_pool(const struct daemon *d, struct problems *to)
 		return;
 	routes = vips_routes(d->intake.table, VIPS_OF_HOST, &ROUTER_POLICY_DEFAULT);
 	for (size_t i = 0; i < routes.n; i++)
-		problem_note(to, &group,
-			arena_strndup(to->arena, routes.list[i].route,
-				strcspn(routes.list[i].route, "/")));
+		if (!wish_is_upgrade(routes.list[i].route))
+			problem_note(to, &group,
+				arena_strndup(to->arena, routes.list[i].route,
+					strcspn(routes.list[i].route, "/")));
 	vips_routes_done(&routes);
 	problem_add_group(to, &group, "host name has no pool that serves it",
 		"host names have no pool that serves them");

@@ -123,6 +123,7 @@ struct published {
 	const struct vip *vip; /* NULL: nothing */
 	enum wish_action action;
 	size_t length; /* of the route */
+	bool upgrades; /* its name comes from vipd.host */
 };
 
 static void match_route(struct published *best, const struct vip *vip, const char *route, const char *key)
@@ -214,30 +215,50 @@ static bool any_is_at(const struct place *p, const struct ip_addr *address)
 	return false;
 }
 
+static const char *bare_host(const struct walk *w, const struct request *r)
+{
+	return arena_strndup(w->arena, r->host, strlen(r->host) - str_ends_with(r->host, "."));
+}
+
+static struct published look_up_request(
+	const struct walk *w, const struct place *p, const struct host_routes *vips, const struct request *r)
+{
+	const struct vip_table *table = w->in->table;
+	const struct pool *pool = p->pool;
+	const char *host = bare_host(w, r);
+	struct published exact, loose = {0}, marked;
+
+	marked = look_up(table, pool, vips, wish_key_for(w->arena, host, false, "/"));
+	if (marked.vip) {
+		exact = look_up(table, pool, vips, wish_key_for(w->arena, host, r->tls, r->path));
+		if (exact.action == WISH_REDIRECTS && !pool->routers.has_https && pool_takes_proxy_protocol(frontend_of(p)))
+			exact = look_up(table, pool, vips, wish_key_for(w->arena, host, true, r->path));
+		return exact.vip ? exact : (struct published){marked.vip, WISH_CLOSES};
+	}
+	exact = look_up(table, pool, vips, arena_printf(w->arena, "%s%s", host, r->path));
+	if (exact.vip == look_up(table, pool, vips, arena_printf(w->arena, "%s/", host)).vip)
+		loose = look_up(table, pool, vips,
+			lower(arena_printf(w->arena, "%s" WISH_ANY_CASE "%s", host, r->path)));
+	return loose.vip ? loose : exact;
+}
+
 /* Who has published this host and path, if the pool's own rules do not match. */
 static struct published publisher_of(const struct walk *w, const struct place *p, const struct request *r)
 {
 	const struct pool_frontend *f = frontend_of(p);
 	const struct route_request seen = seen_by(f, r);
 	const struct vip_table *table = w->in->table;
-	const struct pool *pool = p->pool;
 	CLEANUP(vips_routes_done)
-	struct host_routes vips = vips_routes(table, vips_are_published_by(pool), &pool->routers);
-	const char *host = arena_strndup(w->arena, r->host, strlen(r->host) - str_ends_with(r->host, "."));
-	struct published exact, loose = {0}, marked;
+	struct host_routes vips = vips_routes(table, vips_are_published_by(p->pool), &p->pool->routers);
+	struct published found = {0};
 
 	if (!pool_is_http((enum pool_protocol)f->protocol) || route_find(f, &seen))
-		return loose;
-	marked = look_up(table, pool, &vips, wish_key_for(w->arena, host, false, "/"));
-	if (marked.vip) {
-		exact = look_up(table, pool, &vips, wish_key_for(w->arena, host, r->tls, r->path));
-		return exact.vip ? exact : (struct published){marked.vip, WISH_CLOSES};
-	}
-	exact = look_up(table, pool, &vips, arena_printf(w->arena, "%s%s", host, r->path));
-	if (exact.vip == look_up(table, pool, &vips, arena_printf(w->arena, "%s/", host)).vip)
-		loose = look_up(table, pool, &vips,
-			lower(arena_printf(w->arena, "%s" WISH_ANY_CASE "%s", host, r->path)));
-	return loose.vip ? loose : exact;
+		return found;
+	found = look_up_request(w, p, &vips, r);
+	if (found.vip && pool_find_upgrade(p->pool, f) && !pool_takes_proxy_protocol(f))
+		found.upgrades = found.vip ==
+				 look_up(table, p->pool, &vips, arena_printf(w->arena, "%s" WISH_UPGRADE, bare_host(w, r))).vip;
+	return found;
 }
 
 static bool is_own(const struct pool *p, const struct ip_addr *address)
@@ -819,6 +840,32 @@ static void follow_redirect(struct walk *w, const struct request *r)
 		step_no_frontend(w, &next);
 }
 
+/* For a name from vipd.host. False: no node sends its clients to HTTPS. */
+static bool check_upgrade(struct walk *w, const struct place *p, const struct request *r)
+{
+	size_t n_redirecting = 0;
+
+	begin_check(w, "redirect");
+	FOR_INSTANCES (instance, p->listed) {
+		json_object *site = json_object_object_get(instance->report.sites, bare_host(w, r));
+
+		if (site_certificate_read(site).redirects)
+			n_redirecting++;
+		else if (runs(instance))
+			step(w, SEVERITY_NOTE, NULL, "%s sends clients to HTTPS only once the name has a trusted certificate",
+				host_of(w, instance));
+	}
+	return n_redirecting > 0;
+}
+
+/* A redirect that only labels have asked for. */
+static void follow_spared_redirect(struct walk *w, const struct request *r)
+{
+	begin_check(w, "redirect");
+	step(w, SEVERITY_NOTE, NULL, "a request with X-Forwarded-Proto: https is served without this redirect");
+	follow_redirect(w, r);
+}
+
 /* Routers keep the request from what labels publish. False: none does. */
 static bool check_routers(
 	struct walk *w, const struct place *p, const struct request *r, bool is_closed)
@@ -1008,6 +1055,11 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 	check_internal(w, p, r);
 	if (r->tls && pool_ends_tls(f))
 		check_certificate(w, p, r);
+	if (!route_redirects(f, &seen) &&
+		(found.action == WISH_REDIRECTS ? !p->pool->routers.has_https : found.upgrades && check_upgrade(w, p, r))) {
+		follow_spared_redirect(w, r);
+		return;
+	}
 	if (route_redirects(f, &seen) || found.action == WISH_REDIRECTS) {
 		follow_redirect(w, r); /* at most once: only frontends of protocol HTTP redirect */
 		return;
