@@ -400,6 +400,17 @@ static void test_routers_of_an_application(void **state)
 	cluster_done(&c);
 }
 
+static void test_only_vipds_own_label_upgrades(void **state)
+{
+	struct cluster c = cluster_new(POOL);
+
+	run(&c, "a", 1, "vipd.host", "a.org", NULL);
+	for (int round = 0; round < 2; round++)
+		assert_string_equal(grant_next(&c), WISH("\"routes\":[\"a.org/\",\"a.org:HTTP+TLS/\"]"));
+	cluster_done(&c);
+	assert_granted(WISH(ROUTE), HOST, NULL, NULL);
+}
+
 static void test_other_labels_open_no_port_of_a_restricted_router(void **state)
 {
 	static const char *const cases[][3] = {{ROUTERS "a.middlewares", "staff", "lb.@F/a:1"},
@@ -761,6 +772,7 @@ int main(void)
 		cmocka_unit_test(test_certificates),
 		cmocka_unit_test(test_traefik),
 		cmocka_unit_test(test_routers_of_an_application),
+		cmocka_unit_test(test_only_vipds_own_label_upgrades),
 		cmocka_unit_test(test_a_router_keeps_its_host),
 		cmocka_unit_test(test_other_labels_open_no_port_of_a_restricted_router),
 		cmocka_unit_test(test_a_router_closes_nothing_of_others),
