@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What a pool keeps from visitors without being told: internal ports, forged headers, and pages that belong to HTTPS."""
+"""What pools do without being told: close internal ports, remove forged headers, and keep pages at HTTPS."""
 import http.client
 import json
 
@@ -23,7 +23,7 @@ LABELS = {
 
 @pytest.fixture(name="sites")
 def public_node_with_routers():
-    """The private node has the application, as web:8080 and as a container with LABELS. The authority is out of reach."""
+    """The private node has the application, as web:8080 and as a container with LABELS. No authority answers."""
     with Cluster(nodes=2) as cluster:
         s = Sites(cluster).start(acme_accept_terms="yes", acme_directory="https://127.0.0.1:1/dir")
         answers, docker = cluster.dir / "docker.json", cluster.dir / "docker.sock"

@@ -22,9 +22,11 @@ struct inside {
 	bool refuses_others;
 	/* Visitors come by another link than the cluster's. Behind NAT, that link has a private address. */
 	bool has_outer_link;
-	struct ip_addr addresses[2]; /* The cluster uses these addresses, so they are open to all clients. */
+	/* The cluster uses these addresses, so they are open to all clients. */
+	struct ip_addr addresses[2];
+	/* The cluster's link has these public IPv6 networks. */
 	size_t n_lans;
-	struct prefix lans[INSIDE_LANS_MAX]; /* The cluster's link has these public IPv6 networks. */
+	struct prefix lans[INSIDE_LANS_MAX];
 };
 
 struct inside inside_of_node(const struct config *config, const struct node *node);

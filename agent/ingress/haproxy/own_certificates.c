@@ -768,7 +768,8 @@ static json_object *find_for_host(json_object *index, const char *host)
 static void add_trusted(const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f, json_object *hosts, json_object *trusted)
 {
-	AUTO_JSON json_object *ordered = pool_has_own_certificate(f) ? list_ordered(settings) : NULL;
+	AUTO_JSON json_object *ordered =
+		pool_has_own_certificate(f) ? list_ordered(settings) : NULL;
 	AUTO_JSON json_object *others = json_object_new_object(), *index = NULL;
 
 	json_object_object_foreach(hosts, host, unused)
@@ -781,7 +782,8 @@ static void add_trusted(const struct haproxy_settings *settings, const struct po
 		index = index_frontend(settings, p, f, others);
 	json_object_object_foreach(others, other, none)
 	{
-		const struct site_certificate c = site_certificate_read(find_for_host(index, other));
+		const struct site_certificate c =
+			site_certificate_read(find_for_host(index, other));
 
 		if (c.expires > time(NULL) && !str_equal(c.issuer, CERTIFICATE_SELF_SIGNED))
 			json_object_object_add(trusted, other, none);

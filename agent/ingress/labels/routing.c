@@ -246,8 +246,8 @@ static void emit_upgrade(const struct host *h)
 	const struct routing_claim *c = h->points->best[PLAIN];
 
 	if (c && c->upgrades && c->target && h->points->outcomes[TLS].target == c->target)
-		h->found(h->userdata, arena_printf(h->arena, "%s" WISH_UPGRADE, h->name),
-			c->target);
+		h->found(
+			h->userdata, arena_printf(h->arena, "%s" WISH_UPGRADE, h->name), c->target);
 }
 
 static void resolve_host(struct host *h)

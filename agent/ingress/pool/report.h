@@ -81,7 +81,8 @@ struct site_certificate {
 	const char *issuer;
 	int64_t expires;    /* The time is in seconds since 1970. */
 	const char *sha256; /* Releases up to 0.7.0 do not send this fingerprint. */
-	bool redirects;     /* The name comes from vipd.host, and the node sends its clients to HTTPS. */
+	/* The name comes from vipd.host, and the node sends its clients to HTTPS. */
+	bool redirects;
 };
 /* Reads a value of the map pool_report.sites. `json` may be NULL, and must outlive the result. */
 struct site_certificate site_certificate_read(json_object *json);
