@@ -228,7 +228,7 @@ def test_the_address_of_a_host_stays_its_own(site, public):
     # While a host reboots, nobody answers for its addresses.
     b.stop_vipd()
     b.run(f"ip address del {ADDRESS}/24 dev eth0")
-    vipctl(a, "unexpose", SHOP)
+    vipctl(a, "unexpose", SHOP, status=int(public))  # Its HAProxy serves on.
     file = a.dir / "pool.json"
     file.write_text(json.dumps({**pool, "role": "slave_public", "count": 2}))
     vipctl(a, "pool", "update", file, status=None)
