@@ -101,6 +101,8 @@ struct evidence {
 	bool strangers;
 	/* The backend is doubted only because its answers to this node are late. */
 	bool may_be_slow;
+	/* The backend's port may belong to another container by now (news.h). */
+	bool port_lost;
 	bool forced;     /* The backend's drain holds even if the VIP has no other backend. */
 	bool drain_cuts; /* The time of `drain --cut-after` is up. */
 	bool leaving;    /* The backend is drained because its host is shutting down. */
@@ -131,10 +133,13 @@ static inline uint32_t judge_options_waive(const struct judge_options *o)
 }
 
 /* Returns a task's health. The Mesos agent's result is newer than the master's in the table, so it wins. The exceptions
- * are a task that is being killed, and Marathon's own checks, which the agent does not know. */
+ * are a task that is being killed, and Marathon's own checks, which the agent does not know. A backend that has
+ * lost its port counts as being killed. */
 static inline enum weight_reason evidence_task_health(
 	const struct evidence *e, const struct vip_backend *b)
 {
+	if (e->port_lost)
+		return WEIGHT_KILLING;
 	if (e->agent < AGENT_PASSES || b->by_marathon || b->weight_reason == WEIGHT_KILLING)
 		return (enum weight_reason)b->weight_reason;
 	return e->agent == AGENT_PASSES ? WEIGHT_HEALTHY : WEIGHT_UNHEALTHY;

@@ -60,13 +60,23 @@ static bool has_waited(struct port_memory *m, const struct detections *d, nsec_t
 }
 
 /*
+ * Of a container, `unconfirmed` says that Docker has chosen its port, and that its node's vipd is away. Only handshakes
+ * show the loss. So vipd misses it for UDP, for a backend that it does not probe (checker.c), and over its own restart.
+ */
+static bool can_lose_port(const struct vip_backend *b)
+{
+	return b->unconfirmed && notes_or_none(b->notes)->origin.instance;
+}
+
+/*
  * Returns whether the bad state `last` stays in force although the port now seems open. An open port proves little: the
  * kernel also answers handshakes for a program that hangs, fails its check, or has come back as a replica.
  */
-static bool outlasts_open_port(const struct port_word *last, const struct vip_backend *b)
+static bool outlasts_open_port(
+	const struct port_word *last, const struct vip_backend *b, bool port_lost)
 {
 	if (port_state_refuses(last->state))
-		return b->unconfirmed && options_or_none(b->options)->primary;
+		return port_lost || (b->unconfirmed && options_or_none(b->options)->primary);
 	return last->state == PORT_UNHEALTHY || last->queue == QUEUE_HALTED;
 }
 
@@ -85,10 +95,13 @@ static enum origin look_from_outside(struct port_memory *m, const struct detecti
 		m->open_at = 0;
 	if (is_new)
 		*w = h ? *h : (struct port_word){.state = PORT_UNKNOWN};
+	/* A port that was closed in the last report may belong to a container that is still starting. */
+	if (port_state_refuses(w->state) && !port_state_refuses(last.state))
+		m->lost = can_lose_port(d->backend);
 	if (port_state_refuses(w->state))
 		return is_new ? FROM_OUTSIDE : FROM_NOWHERE;
 
-	if (outlasts_open_port(&last, d->backend)) {
+	if (outlasts_open_port(&last, d->backend, m->lost)) {
 		*w = last;
 		return FROM_OUTSIDE;
 	}
@@ -105,6 +118,7 @@ static enum origin look_from_outside(struct port_memory *m, const struct detecti
 
 static enum origin update_port(struct port_memory *m, const struct detections *d, nsec_t now)
 {
+	m->lost &= can_lose_port(d->backend);
 	if (options_or_none(d->backend->options)->elsewhere)
 		m->word = (struct port_word){
 			.state = d->backend->failing ? PORT_UNHEALTHY : PORT_UNKNOWN};
@@ -226,6 +240,7 @@ nsec_t news_update(struct port_memory *memory, const struct detections *d,
 		memory->word.queue = QUEUE_HALTED;
 	e->health = health_of(d);
 	e->agent = d->reported ? d->reported->agent : AGENT_UNASKED;
+	e->port_lost = memory->lost && !options->ports_ignored;
 	e->conduct = memory->word.conduct;
 	e->strangers = memory->word.strangers;
 	e->findings = findings_of(&memory->word, e->health) |

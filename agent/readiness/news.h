@@ -13,6 +13,9 @@
  *   open         a handshake is answered; or there has been no news for NEWS_WAIT, its host answers, and it is not closed
  *   none         anything else
  *
+ * A port that Docker has chosen is lost if it closes while its node's vipd is away: after a restart, Docker gives the same
+ * numbers to other containers. The backend then stays closed, and is not even the last resort, until that vipd is back.
+ *
  * Only a current report counts (ports/reports.h). For a backend with the option `address`, the table is the report. Pure.
  *
  * The overlay is the gossip network by which nodes learn who is up. In its report, a node tells the others which of its
@@ -56,6 +59,7 @@ struct port_memory {
 	nsec_t stuck_since;
 	/* Until this time, the backend's present silence may be mere slowness, so evidence.may_be_slow stays set. */
 	nsec_t slow_until;
+	bool lost; /* The port has closed, and may be another container's now. */
 };
 
 /* Makes news of the detections, and updates the backend's state and findings in `e`. Returns when to call it again, or

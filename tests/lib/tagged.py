@@ -70,6 +70,22 @@ def wait_why(node, what, words):
     wait_until(says, f"why {what} on {node}", PATIENCE, 0.2)
 
 
+def who_answers(node, vip):
+    """What helloworld says at each backend that the node uses; "" for one that does not answer."""
+    return [node.run(f"curl -sm 1 http://{b['address']}:{b['port']}/ || true").stdout.rpartition("says ")[2].strip()
+            for b in used(node, vip)]
+
+
+def wait_withheld(node, vip, words):
+    """Its only backend gets no connections, not even as the last resort, and vipctl says so."""
+    def is_withheld():
+        assert not used(node, vip), f"{vip} leads to {who_answers(node, vip)}"
+        assert words in (text := text_on(node, "why", vip)), text
+        return True
+    wait_until(is_withheld, f"{node} withholds {vip}", 20, 0.2)
+    wait_until(lambda: not text_on(node, "status").startswith("OK"), "status has a problem")
+
+
 def wait_last_resort(node, vip):
     """Its only backend has a check that runs out of time, and still gets the connections."""
     wait_why(node, vip, "timed out")

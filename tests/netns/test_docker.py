@@ -8,10 +8,22 @@ import pytest
 from cluster import wait_until
 from programs import Docker, Podman
 from services import Services, new_boot
-from tagged import backends, nothing_leaves, running, wait_health, wait_last_resort, wait_state, wait_used, wait_why
+from tagged import (
+    backends,
+    nothing_leaves,
+    running,
+    wait_health,
+    wait_last_resort,
+    wait_state,
+    wait_used,
+    wait_why,
+    wait_withheld,
+    who_answers,
+)
 from vipctl import text_on
 
 WEB = ["-l", "vipd.vip=web:80"]
+ENDED = "it has ended while vipd cannot ask its runtime"
 
 
 def start(overlay, docker, **more):
@@ -162,3 +174,122 @@ def test_a_start_without_the_state_file_removes_nothing(overlay):
                 services.start(host, **docker.options())
                 wait_state(host, "ok")
                 time.sleep(2)
+
+
+class ChosenPorts:
+    """Three names at ports that Docker chooses, and one at a fixed port. vipd reaches Docker by a link, so that a
+    scenario can prolong the time in which a new dockerd has started the containers and does not answer yet."""
+    NAMES = "one", "two", "range"
+
+    def __init__(self, overlay, docker):
+        self.docker, self.host, self.client = docker, docker.node, overlay.nodes[1]
+        self.link = docker.dir / "link"
+        self.link.symlink_to(docker.socket)
+        self.services = Services(overlay)
+        self.services.start(*overlay.others(self.host))
+        self.start_vipd()
+        for name, port in ("one", "80"), ("two", "80"), ("range", "8100-8110:80"), ("fixed", "8000:80"):
+            docker.serve(name, "--restart=always", "-l", f"vipd.vip={name}:80", "-p", port, linger=0)
+        self.wait_right()
+
+    def start_vipd(self):
+        self.services.start(self.host, docker=self.link)
+
+    def end_docker(self):
+        self.link.unlink()
+        self.docker.stop(signal.SIGKILL)
+
+    def wait_right(self, names=(*NAMES, "fixed")):
+        for name in names:
+            wait_until(lambda n=name: who_answers(self.client, f"{n}:80") == [n], f"{name} leads to its container", 60)
+
+    def wait_withheld(self, words):
+        for name in self.NAMES:
+            wait_withheld(self.client, f"{name}:80", words)
+        self.wait_right(["fixed"])
+
+    def wait_probed(self):
+        """Until the client has had the time to test the ports itself."""
+        wait_until(lambda: self.client.members()[self.host.address] != "up", "vipd is missed")
+        time.sleep(3)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_chosen_port_is_a_backend_only_while_its_container_runs(overlay):
+    host, client = overlay.nodes
+    with running(Docker, host) as docker:
+        ports = ChosenPorts(overlay, docker)
+        with nothing_leaves(client):  # the containers outlive dockerd
+            ports.end_docker()
+            wait_state(host, "away")
+            host.stop()
+            ports.start_vipd()
+            wait_state(host, "away")
+        docker.start()
+        ports.wait_withheld(ENDED)
+        ports.link.symlink_to(docker.socket)
+        ports.wait_right()
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_docker_restarts_while_vipd_is_stopped(overlay):
+    host, _ = overlay.nodes
+    with running(Docker, host) as docker:
+        ports = ChosenPorts(overlay, docker)
+        host.stop()
+        ports.wait_probed()
+        ports.wait_right()
+        ports.link.unlink()
+        docker.stop(signal.SIGTERM)
+        docker.start()
+        ports.wait_withheld("its node's vipd does not answer")
+        ports.start_vipd()
+        ports.wait_withheld(ENDED)
+        ports.link.symlink_to(docker.socket)
+        ports.wait_right()
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_live_restore_keeps_chosen_ports_until_a_container_ends(overlay):
+    host, client = overlay.nodes
+    with running(Docker, host, **{"live-restore": True}) as docker:
+        ports = ChosenPorts(overlay, docker)
+        with nothing_leaves(client):
+            host.stop()
+            ports.wait_probed()
+            ports.end_docker()
+            time.sleep(1)
+            docker.start()
+            ports.wait_right()
+            ports.start_vipd()
+            wait_state(host, "away")
+            docker.stop(signal.SIGKILL)
+            docker.start()
+            ports.wait_right()
+        docker.docker("kill", "one")
+        wait_withheld(client, "one:80", ENDED)
+        ports.wait_right(["two"])
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=3)
+def test_a_host_returns_from_a_reboot_before_its_vipd(overlay):
+    host = overlay.nodes[0]
+    with running(Docker, host) as docker:
+        ports = ChosenPorts(overlay, docker)
+        for node in overlay.nodes:
+            wait_until(lambda n=node: list(n.members().values()).count("up") == 3, "all see all")
+        overlay.blackhole(host)
+        host.stop(signal.SIGKILL)
+        ports.end_docker()
+        docker.start()
+        time.sleep(6)
+        overlay.heal()
+        ports.wait_withheld("its host may have rebooted")
+        new_boot(host)
+        ports.link.symlink_to(docker.socket)
+        ports.start_vipd()
+        ports.wait_right()

@@ -1,19 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What vipd says when it cannot ask Docker or Podman at their socket, and how often it asks Podman. No real one is
-needed for that."""
+"""What vipd says and does when it cannot ask Docker or Podman at their socket, and how often it asks Podman. No real
+one is needed for that."""
 import contextlib
 import http.server
 import json
 import os
 import socket
 import socketserver
+import sys
 import threading
 import time
 
 import pytest
-from cluster import wait_until
+from cluster import REPO, Process, wait_until
 from services import Services
-from tagged import backends, wait_state
+from tagged import backends, nothing_leaves, wait_state, wait_used, wait_withheld
 from timing import unless_stalled
 from vipctl import text_on
 
@@ -60,6 +61,38 @@ def test_each_cause_has_its_words_and_its_fix(overlay):
     node.stop()
     services.start(docker=node.dir / ("x" * 110))
     wait_told(node, "not the path of a socket (it is too long)", "correct the path")
+
+
+@pytest.mark.overlay(nodes=2)
+def test_a_chosen_port_that_closes_while_docker_is_away_is_no_backend(overlay):
+    """vipd finds no process of this container. test_docker.py has real ones."""
+    host, client = overlay.nodes
+    path = host.dir / "docker.sock"
+    services = Services(overlay)
+    services.start(host, docker=path)
+    services.start(client)
+
+    @contextlib.contextmanager
+    def docker_runs():
+        path.unlink(missing_ok=True)
+        docker = Process("docker", [sys.executable, "-S", REPO / "tests" / "standin" / "docker.py", path, 8080],
+                         host.dir / "docker.log", host.netns)
+        try:
+            yield
+        finally:
+            docker.kill()
+    with docker_runs():
+        wait_used(client, "tagged:80", 1)
+    with nothing_leaves(client):
+        wait_state(host, "away")
+    overlay.close_ports(host)
+    wait_withheld(client, "tagged:80", "may be another service's")
+    overlay.open_ports(host)
+    # Without this state, the backend would keep its UDP flows and the session cookies of a pool.
+    wait_until(lambda: [b["listening"] for b in backends(client, "tagged:80")] == ["unhealthy"], "it is out")
+    wait_withheld(client, "tagged:80", "may be another service's")
+    with docker_runs():
+        wait_used(client, "tagged:80", 1)
 
 
 class FakePodman(socketserver.ThreadingUnixStreamServer):

@@ -20,6 +20,8 @@ from tagged import (
     wait_state,
     wait_used,
     wait_why,
+    wait_withheld,
+    who_answers,
 )
 from vipctl import text_on
 
@@ -266,3 +268,34 @@ def test_a_check_that_runs_out_of_time_in_a_pause_has_not_failed(overlay):
             time.sleep(1)
             server.answers.clear()
             wait_last_resort(client, "web:80")
+
+
+class NomadWithOnePort(Nomad):
+    """It gives each new allocation the port of the last one, which by default happens once in 12,000 times."""
+
+    def config(self):
+        config = super().config()
+        config["client"].update(min_dynamic_port=20000, max_dynamic_port=20001, reserved={"reserved_ports": "20001"})
+        return config
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_dynamic_port_that_closes_while_the_token_is_refused_is_no_backend(overlay):
+    host, client = overlay.nodes
+    with running(Nomad, client, acl=True, client=False) as server, \
+            running(NomadWithOnePort, host, server=server) as nomad:
+        services, _ = start(overlay, nomad)
+        nomad.run_job(job("web", WEB, say="web"))
+        wait_until(lambda: who_answers(client, "web:80") == ["web"], "the job serves", 120)
+        with nothing_leaves(client):
+            nomad.write_token("11111111-2222-3333-4444-555555555555")
+            host.stop()  # its open queries would go on with the old token
+            services.start(host, **nomad.options())
+            wait_state(host, "refused")
+        nomad.api("/v1/job/web", method="DELETE")
+        nomad.run_job(job("other", ["vipd.vip=other:80"], say="other"))
+        nomad.wait(lambda: "other" in host.run(f"curl -s http://{host.address}:20000/ || true").stdout, "it serves")
+        wait_withheld(client, "web:80", "its port may be another service's")
+        nomad.write_token(nomad.good_token)
+        wait_until(lambda: who_answers(client, "other:80") == ["other"], "the new job is offered", 120)

@@ -246,6 +246,48 @@ static void test_a_success_ends_when_its_host_was_dead(void **state)
 	expect(w, "1");
 }
 
+#define LEASED(term)                                                                    \
+	"address 10.0.0.5\ntagged tcp 1 a:1 a 0 ok\nby docker container c1\n" term "\n" \
+	"claim docker a 9 0\n"
+
+static void test_a_port_that_docker_chose_ends_with_a_reboot(void **state)
+{
+	static const struct {
+		const char *document, *without_vipd, *after_reboot;
+	} cases[] = {
+		{LEASED("lease daemon"), "1u", "0fu"},
+		{LEASED("lease boot"), "1", "0f"},
+		{LEASED("lease task"), "1", "1"},
+		{LEASED(""), "1", "1"},
+	};
+	struct world *w = *state;
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		stop(w);
+		start(w);
+		hear(w, GOSSIP_STATUS_UP, 1);
+		tell(w, 1, cases[i].document);
+		hear(w, GOSSIP_STATUS_DOWN, 1);
+		w->now += DEAD;
+		liveness_tick(w->liveness, w->now);
+		hear(w, GOSSIP_STATUS_UP, 1); /* The same vipd is back, so that was no reboot. */
+		expect(w, "1");
+		hear(w, GOSSIP_STATUS_AGENTLESS, 1);
+		expect(w, cases[i].without_vipd);
+		return_without_vipd(w, HEALTH_PAUSE);
+		hear(w, GOSSIP_STATUS_UP, 2);
+		expect(w, cases[i].after_reboot);
+		tell(w, 2, cases[i].document);
+		expect(w, "1");
+	}
+	/* After a reboot of this node, the other host may have lost power, too. */
+	tell(w, 2, LEASED("lease boot"));
+	restart(w, "first", 1);
+	expect(w, "1r");
+	restart(w, "second", 1);
+	expect(w, "0fr");
+}
+
 /* Reports that a host which was listed as up answers without its vipd, after `silence`. */
 static void answer_after(struct world *w, nsec_t silence)
 {
@@ -580,6 +622,8 @@ int main(void)
 			test_a_memory_with_changes_equals_a_whole_one, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_time_alone_changes_one_line, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_port_that_docker_chose_ends_with_a_reboot, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -20,6 +21,7 @@
 #include "agent/inspect/why/why_routers.h"
 #include "agent/sources/local/poller.h"
 #include "agent/sources/services/claims.h"
+#include "agent/sources/services/leases.h"
 #include "agent/sources/services/offering.h"
 #include "agent/table/owners.h"
 #include "tests/lib/seed.h"
@@ -776,6 +778,84 @@ static void test_who_chose_a_host_port(void **state)
 	}
 }
 
+static void test_how_long_a_container_keeps_its_port(void **state)
+{
+	static const struct {
+		const char *engine, *info, *wish;
+		enum lease_term term;
+	} cases[] = {
+		{"Engine", "{}", "", LEASE_DAEMON},
+		{"Engine", "{}", "170-190", LEASE_DAEMON},
+		{"Engine", "{}", "180", LEASE_NONE},
+		{"Engine", "{'LiveRestoreEnabled': true}", "", LEASE_BOOT},
+		{"Podman Engine", "{}", "", LEASE_NONE},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct host h = host_new(1);
+
+		answer(&h, "/version", "{'ApiVersion': '1.41', 'Components': [{'Name': '%s'}]}",
+			cases[i].engine);
+		answer(&h, "/v1.41/info", "%s", cases[i].info);
+		answer(&h, "/v1.41/containers/json",
+			"[{'Id': 'c1', 'Labels': {'vipd.vip': 'a:80'}, 'Ports': [%s]}]",
+			PUBLISHED(80, ""));
+		answer(&h, "/v1.41/containers/c1/json",
+			"{'HostConfig': {'PortBindings': {'80/tcp': [{'HostPort': '%s'}]}}}",
+			cases[i].wish);
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		assert_int_equal(h.list.list->lease.term, cases[i].term);
+		expect_in_document(&h, "\nlease ", cases[i].term);
+		host_done(&h);
+	}
+}
+
+/* Replaces `l` with a list of this one service, as after a restart of vipd. Returns whether it gets connections. */
+static bool keeps_lease(struct offered_list *l, const struct offered *o)
+{
+	AUTO_FREE char *saved = offered_to_state(l);
+	struct offered_list before;
+
+	offered_from_state(&before, saved);
+	offered_done(l);
+	assert_true(offered_add_copy(l, o));
+	leases_update(l, &before);
+	offered_done(&before);
+	return l->list->state == OFFERED_PASSES;
+}
+
+static void test_a_lease_lasts_as_long_as_the_process(void **state)
+{
+	/* Each line of /proc/PID/cgroup has a colon, so this id fits any process. */
+	struct offered o = {"one", "web:80", 4000, IPPROTO_TCP, .state = OFFERED_PASSES,
+		.owner = (char *)"docker", .origin = (char *)"first start",
+		.lease = {LEASE_DAEMON, ":", fork()}};
+	struct offered_list l = {0};
+
+	if (o.lease.told_pid == 0)
+		_exit(0); /* It stays in /proc until waitpid(). */
+	assert_true(keeps_lease(&l, &o));
+	assert_false(leases_are_watched(&l));
+	o.lease.unheard = true;
+	assert_true(keeps_lease(&l, &o));
+	assert_false(leases_check(&l));
+	assert_int_equal(waitpid(o.lease.told_pid, NULL, 0), o.lease.told_pid);
+	assert_true(leases_check(&l));
+	assert_false(keeps_lease(&l, &o));
+
+	/* Docker has told of the container's new start, but its list still has the old port. */
+	o.origin = (char *)"second start";
+	o.lease.told_pid = getpid();
+	assert_false(keeps_lease(&l, &o));
+	o.lease.unheard = false;
+	assert_true(keeps_lease(&l, &o));
+
+	l.list->lease.seen.process.started--; /* Another process has got the same number. */
+	o.lease.unheard = true;
+	assert_false(keeps_lease(&l, &o));
+	offered_done(&l);
+}
+
 static void test_which_port_of_a_container(void **state)
 {
 	static const struct {
@@ -906,7 +986,8 @@ static void expect_container(const struct host *h, const char *wanted)
 {
 	AUTO_FREE char *state = offered_to_state(&h->list), *again = NULL;
 	const char *after = strchr(strstr(state, "\nfrom ") + 1, '\n') + 1;
-	AUTO_FREE char *found = xstrndup(after, (size_t)(strstr(after, "claim ") - after));
+	const char *end = strstr(after, "lease ") ?: strstr(after, "claim ");
+	AUTO_FREE char *found = xstrndup(after, (size_t)(end - after));
 	struct offered_list read;
 
 	assert_string_equal(found, wanted);
@@ -1205,6 +1286,37 @@ static void test_the_poller_tells_of_open_questions(void **state)
 	assert_true(poller_is_waiting(l.poller));
 	line_reply(&l, "a failure ends the wait, too");
 	RUN_UNTIL(&l, !poller_is_waiting(l.poller));
+	line_close(&l);
+}
+
+static bool ask_list(struct reading *r)
+{
+	struct question list = {"/list", json_type_array, 3600 * NSEC_PER_SEC, .lists = true};
+
+	if (r->ask(r->userdata, &list))
+		(void)r->ask(r->userdata, &(struct question){.path = "/events", .stream = true});
+	return true;
+}
+
+/* A proxy may end an idle stream. The stream is opened again only after a second, which must not count. */
+static void test_a_program_is_unheard_from_the_end_of_its_events_until_its_next_list(void **state)
+{
+	const struct driver driver = {.read = ask_list};
+	struct line l;
+	int events;
+
+	line_open(&l, &driver);
+	assert_true(poller_is_unheard(l.poller));
+	line_reply(&l, "[]");
+	events = line_accept(&l);
+	assert_true(dprintf(events, "HTTP/1.0 200 OK\r\n\r\n") > 0);
+	line_reply(&l, "[]");
+	assert_false(poller_is_unheard(l.poller));
+	close(events);
+	RUN_UNTIL(&l, poller_is_unheard(l.poller));
+	line_reply(&l, "[]");
+	RUN_UNTIL(&l, !poller_is_unheard(l.poller));
+	assert_int_equal(line_trouble(&l), TROUBLE_STOPPING);
 	line_close(&l);
 }
 
@@ -1536,6 +1648,10 @@ int main(void)
 		cmocka_unit_test(test_an_entry_point_for_the_lan_shares_no_vip_with_a_public_one),
 		cmocka_unit_test(test_which_port_of_a_container),
 		cmocka_unit_test(test_who_chose_a_host_port),
+		cmocka_unit_test(test_how_long_a_container_keeps_its_port),
+		cmocka_unit_test(test_a_lease_lasts_as_long_as_the_process),
+		cmocka_unit_test(
+			test_a_program_is_unheard_from_the_end_of_its_events_until_its_next_list),
 		cmocka_unit_test(test_podman_has_all_ports_only_in_the_details),
 		cmocka_unit_test(test_a_container_has_the_ports_of_the_one_whose_network_it_uses),
 		cmocka_unit_test(test_odd_answers_make_a_readable_document),

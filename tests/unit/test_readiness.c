@@ -29,6 +29,7 @@ struct fixture {
 	unsigned int turn;
 	bool b_remembered, checked, unconfirmed;
 	const struct backend_options *options;
+	const struct backend_notes *notes;
 	struct readiness *r;
 };
 
@@ -93,6 +94,7 @@ static void set_table_with(struct fixture *f, const char *a, const char *b, cons
 				.checked = f->checked,
 				.unconfirmed = i == 2 && f->unconfirmed,
 				.options = f->options,
+				.notes = f->notes,
 				.remembered = i == 1 && f->b_remembered,
 			};
 	f->tables[t] = (struct vip_table){.n_vips = 1, .vips = &f->vips[t]};
@@ -517,6 +519,40 @@ static void test_an_unconfirmed_primary_stays_closed(void **state)
 	assert_int_equal(get(f, 3), PORT_STOPPED);
 }
 
+static bool takes_part(const struct fixture *f, uint8_t node)
+{
+	const struct vip *vip = &f->vips[(f->turn - 1) % 2];
+
+	return evidence_takes_part(&readiness_evidence(f->r, vip)[node - 1],
+		&vip->backends[node - 1], &(struct judge_options){0});
+}
+
+static void test_a_port_that_docker_chose_is_lost_if_it_closes_without_its_vipd(void **state)
+{
+	static const struct backend_notes container = {.origin.instance = "container c1"};
+	struct fixture *f = *state;
+
+	f->notes = &container;
+	settle(f);
+	say(f, 3, 30, "c", PORT_NOT_YET, 2 * S);
+	set_status(f, 3, GOSSIP_STATUS_AGENTLESS, 30, 3 * S);
+	f->unconfirmed = true;
+	set_table(f, "a", "b", "c", 3 * S);
+	probe(f, PORT_NOT_YET, 4 * S);
+	probe(f, PORT_LISTENING, 5 * S); /* The container was only starting. */
+	assert_true(takes_part(f, 3));
+	probe(f, PORT_STOPPED, 6 * S);
+	probe(f, PORT_LISTENING, 7 * S);
+	assert_int_equal(get(f, 3), PORT_STOPPED);
+	/* The report of a new vipd may overtake its list of services. */
+	set_status(f, 3, GOSSIP_STATUS_UP, 31, 60 * S);
+	say(f, 3, 31, "c", PORT_LISTENING, 60 * S);
+	assert_false(takes_part(f, 3));
+	f->unconfirmed = false;
+	set_table(f, "a", "b", "c", 60 * S);
+	assert_true(takes_part(f, 3));
+}
+
 /* The document may overtake the news that the node is up. */
 static void test_host_reboots_document_first(void **state)
 {
@@ -938,6 +974,7 @@ int main(void)
 		TEST(test_no_port_is_assumed_open_on_a_host_that_may_be_gone),
 		TEST(test_no_probe_stands_for_a_check),
 		TEST(test_an_unconfirmed_primary_stays_closed),
+		TEST(test_a_port_that_docker_chose_is_lost_if_it_closes_without_its_vipd),
 		TEST(test_host_reboots_document_first),
 		TEST(test_host_was_cut_off),
 		TEST(test_probes_where_nobody_speaks),

@@ -89,7 +89,7 @@ static void note_trouble(struct local *l)
 	l->trouble = poller_trouble(l->poller, &detail);
 	free(STEAL(l->problem));
 	if (l->trouble || !l->has_answered)
-		l->problem = xasprintf("%s at %s %s%s%s%s; its services stay as they are",
+		l->problem = xasprintf("%s at %s %s%s%s%s; its running services stay as they are",
 			l->driver->title, l->config->at, troubles[l->trouble].words,
 			*detail ? " (" : "", detail, *detail ? ")" : "");
 	if (l->trouble && l->trouble != before)
@@ -110,6 +110,12 @@ const struct host_ports *locals_ports(const struct locals *l)
 	return &l->ports;
 }
 
+static void set_unheard(struct offered_list *l, bool unheard)
+{
+	for (size_t i = 0; i < l->n; i++)
+		l->list[i].lease.unheard = unheard;
+}
+
 static void read_local(void *userdata)
 {
 	struct local *l = userdata;
@@ -126,6 +132,7 @@ static void read_local(void *userdata)
 	/* Read this node's addresses anew, because a container's network may have been created a moment ago. */
 	if (l->driver->needs_node)
 		(void)node_update(&r.node, &(struct node_hints){0});
+	set_unheard(&l->list, false); /* The driver may copy these services. */
 	if (poller_read(l->poller, &r)) {
 		offered_done(&l->list);
 		l->list = fresh;
@@ -139,6 +146,8 @@ static void read_local(void *userdata)
 	} else {
 		offered_done(&fresh);
 	}
+	if (poller_is_unheard(l->poller))
+		set_unheard(&l->list, true);
 	json_object_put(r.holds);
 	node_done(&r.node);
 	arena_free(r.arena);

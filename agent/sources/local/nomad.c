@@ -127,6 +127,7 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 	FOR_ITEMS (port, member(shared, "Ports")) {
 		uint16_t outer = port_at(port, "Value"), to = port_at(port, "To");
 		bool on_host = text_is(port, "HostIP", text_at(service, "Address"));
+		bool is_dynamic = !is_static(shared, text_at(port, "Label"));
 		int fit = outer == number ? 1 + 2 * on_host : 2 * (to == number);
 
 		if (!number || fit <= best)
@@ -135,7 +136,8 @@ static bool find_port(json_object *allocation, json_object *service, struct inst
 		*ret = (struct instance_port){.address = text_at(port, "HostIP"),
 			.outer = outer,
 			.inner = to ? to : outer,
-			.fixed = (to && to != outer) || is_static(shared, text_at(port, "Label"))};
+			.fixed = (to && to != outer) || !is_dynamic,
+			.term = is_dynamic ? LEASE_TASK : LEASE_NONE};
 	}
 	return best > 0;
 }
@@ -371,8 +373,8 @@ static void read_allocation(struct reading *r, json_object *allocation, struct d
 static void keep_hidden(struct reading *r, json_object *allocations)
 {
 	for (size_t i = 0; i < r->before->n; i++) {
-		const struct offered *o = &r->before->list[i];
-		const char *id = tags_id(r, o);
+		struct offered o = r->before->list[i];
+		const char *id = tags_id(r, &o);
 		json_object *services;
 		bool listed = false;
 
@@ -380,9 +382,10 @@ static void keep_hidden(struct reading *r, json_object *allocations)
 			listed |= text_is(allocation, "ID", id);
 		if (listed)
 			continue;
-		services = ask_services(r, id, strchrnul(o->owner, '/') + !!strchr(o->owner, '/'));
+		services = ask_services(r, id, strchrnul(o.owner, '/') + !!strchr(o.owner, '/'));
+		o.lease.unheard = true;
 		if (!services || length_of(services))
-			r->n_left_out += !offered_add_copy(r->to, o);
+			r->n_left_out += !offered_add_copy(r->to, &o);
 	}
 }
 
@@ -400,7 +403,8 @@ static bool read_nomad(struct reading *r)
 					   tags_escape(r, node)),
 			.type = json_type_array,
 			.every = SERVICES_EVERY,
-			.blocking = true});
+			.blocking = true,
+			.lists = true});
 	if (!allocations)
 		return false;
 	FOR_ITEMS (allocation, allocations) {

@@ -21,6 +21,9 @@ struct poller *poller_free(struct poller *p); /* takes NULL; returns NULL */
 bool poller_read(struct poller *p, struct reading *r);
 /* Returns whether a question has had neither an answer nor a failure. Streams and optional ones do not count. */
 bool poller_is_waiting(const struct poller *p);
+/* Returns whether the program may be starting services unknown to vipd: the question that `lists` them fails, or has not
+ * been answered since the stream of events ended. A Nomad without a leader starts none. */
+bool poller_is_unheard(const struct poller *p);
 /* Returns what is wrong with the first question that fails, or TROUBLE_NONE. *ret_detail is valid until the caller
  * returns to the event loop. */
 enum trouble poller_trouble(const struct poller *p, const char **ret_detail);

@@ -305,10 +305,24 @@ static void hold_last_result(const struct request *q, struct offered *o)
 	}
 }
 
+static struct lease describe_lease(const struct instance *i, uint16_t port, uint8_t protocol)
+{
+	struct lease lease = {.told_pid = i->container_pid};
+
+	for (const struct instance_port *p = i->ports; p < i->ports + i->n_ports; p++)
+		if (p->outer == port && (!p->protocol || p->protocol == protocol))
+			lease.term = MAX(lease.term, p->term);
+	if (!lease.term)
+		return (struct lease){0};
+	snprintf(lease.container, sizeof(lease.container), "%s", str_or(i->container_id, ""));
+	return lease;
+}
+
 static void offer_at(struct request *q, struct offered o, uint16_t port, uint8_t family)
 {
 	o.port = port;
 	o.family = family;
+	o.lease = describe_lease(q->i, port, o.protocol);
 	hold_last_result(q, &o);
 	add(q->r, &o);
 }

@@ -16,8 +16,9 @@ struct instance_port {
 	uint16_t outer; /* The port's number at `address`. */
 	/* The port's number as the service itself sees it, as inside its container. */
 	uint16_t inner;
-	uint8_t protocol; /* The protocol is 0 if it is not known. */
-	bool fixed;       /* `inner` is the same for all instances of the service. */
+	uint8_t protocol;     /* The protocol is 0 if it is not known. */
+	bool fixed;           /* `inner` is the same for all instances of the service. */
+	enum lease_term term; /* Whether the program has chosen `outer`, and for how long. */
 };
 
 /* Says whether the last result of an instance's checks still counts while they give no new one (holds.h). */
@@ -41,6 +42,9 @@ struct instance {
 	const struct instance_port *ports;
 	/* The addresses of the container that has the inner ports. Its `port` is not set. */
 	struct container_port container;
+	/* The id of that container, and the runtime's number for its first process; NULL and 0 if not known. */
+	const char *container_id;
+	int container_pid;
 	/* The instance is a container in the host's network, so it needs to publish no port. */
 	bool has_all_ports;
 	/* The messages for a wanted port that is not in `ports`: why it is missing, and what to do. */

@@ -34,6 +34,7 @@ struct host {
 	/* Whether any of the node's services has a check, a backend on another machine (the option `address`), or a VIP
 	 * that leads only to a database's primary (the option `primary`). */
 	bool has_checks, has_addresses, has_primaries;
+	bool has_leases; /* Docker has chosen the port of a service, and would choose anew after a reboot. */
 	/* The flags that affect the node's backends, as update_offer_flags() last computed them. */
 	uint8_t offer_flags;
 	bool trusted;
@@ -135,7 +136,7 @@ static bool counts(const struct host *host)
 
 static struct offering_node offer_of(const struct host *host)
 {
-	bool doubts = host->has_primaries || host->has_addresses;
+	bool doubts = host->has_primaries || host->has_addresses || host->has_leases;
 
 	if (!counts(host))
 		return (struct offering_node){host->id};
@@ -143,7 +144,8 @@ static struct offering_node offer_of(const struct host *host)
 		host->document->n, .remembered = host->status == GOSSIP_STATUS_UNKNOWN,
 		.down = host->has_addresses && host->status == GOSSIP_STATUS_DOWN,
 		.stale = host->has_primaries && host->stale, .lapsed = doubts && has_lapsed(host),
-		.left = host->has_primaries && host->unheard_since_left,
+		.left = (host->has_primaries || host->has_leases) && host->unheard_since_left,
+		.unwatched = host->has_leases && !host->renews,
 		.unconfirmed = doubts && is_unconfirmed(host), .document = host->document};
 }
 
@@ -156,7 +158,7 @@ static bool update_offer_flags(struct hosts *h, struct host *host)
 
 	host->offer_flags =
 		(uint8_t)(counts(host) | n.remembered << 1 | n.down << 2 | n.stale << 3 |
-			  n.lapsed << 4 | n.unconfirmed << 5 | n.left << 6);
+			  n.lapsed << 4 | n.unconfirmed << 5 | n.left << 6 | n.unwatched << 7);
 	if (host->offer_flags != before)
 		*ARRAY_ADD(h->news, h->n_news) = host->id;
 	return host->offer_flags != before;
@@ -265,9 +267,11 @@ static void read_document(struct host *host, const struct document *d)
 	host->n_services = (uint16_t)(l->n - l->n_mistaken);
 	host->has_checks = offered_has_checks(l);
 	host->has_addresses = offered_has_addresses(l);
-	host->has_primaries = false;
-	for (size_t i = 0; i < l->n; i++)
+	host->has_primaries = host->has_leases = false;
+	for (size_t i = 0; i < l->n; i++) {
 		host->has_primaries |= l->list[i].options.primary != PRIMARY_NO;
+		host->has_leases |= l->list[i].lease.term >= LEASE_BOOT;
+	}
 	offered_drop_services(l);
 	if (host->told && !same_addresses(host->told, l))
 		host->trusted = false;

@@ -6,8 +6,8 @@
  * - A node speaks for its own addresses only. While the overlay does not know the node, a memory of these addresses
  *   counts in place of that: this node's, or a neighbour's if it has none.
  * - A node that is not up has lost its address when another id has it. Its services are then left out.
- * - A host that returns from a silence may have rebooted. That matters here for primaries, and for choosing among several offers
- *   of one `address`; other backends have a state (readiness/rules.h). If it was dead or shut down, the successes of its checks
+ * - A host that returns from a silence may have rebooted. That matters here for primaries, for ports that Docker has chosen,
+ *   and for choosing among several offers of one `address`; other backends have a state (readiness/rules.h). If it was dead or shut down, the successes of its checks
  *   end. If it was down for HEALTH_PAUSE, they are unconfirmed. They count again when the same vipd is back, or a new one has told
  *   new ones. After a reboot of this node they end for all nodes that the overlay does not know: those may have lost power, too.
  * - A node that is cut off declares no host dead. There, a host counts as back from death if it answers without its vipd after a

@@ -5,7 +5,7 @@ dep_service = declare_dependency(link_with: lib_service, dependencies: dep_table
 database_script = custom_target('database_script', input: [embed, 'database.sh'], output: 'database_script.c',
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 lib_services = static_library('services', 'attempt.c', 'checks.c', 'claims.c', 'files.c', 'holders.c', 'hosts.c', 'offering.c', 'own.c',
-  'services.c', 'evidence.c', 'session.c',
+  'services.c', 'evidence.c', 'leases.c', 'process.c', 'session.c',
   'database_input.c', database_script,
   dependencies: [dep_service, dep_traefik, dep_readiness],
   include_directories: root_inc, implicit_include_directories: false)

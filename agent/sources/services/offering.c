@@ -4,6 +4,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/sources/services/holders.h"
+#include "agent/sources/services/leases.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_label.h"
 #include "agent/traefik/traefik.h"
@@ -98,6 +99,28 @@ static void add_at(struct maker *g, const struct offered *o, const struct offer 
 	offers_add(g->to, &offer);
 }
 
+/* Returns whether the port may be another container's by now, because its host may have rebooted. Nomad's ports are
+ * spared: it chooses at random, so that a port hardly ever goes to another task. */
+static bool may_have_lost_port(const struct offering_node *from, const struct offered *o)
+{
+	return o->lease.term >= LEASE_BOOT && (from->lapsed || from->unconfirmed || from->left);
+}
+
+/* Returns whether the service's port is lost if it closes (readiness/news.h): no vipd would tell of Docker's restart. */
+static bool has_unwatched_port(const struct offering_node *from, const struct offered *o)
+{
+	return o->lease.term == LEASE_DAEMON && from->unwatched;
+}
+
+static const char *find_objection(const struct offering_node *from, const struct offered *o)
+{
+	if (may_have_lost_port(from, o))
+		return "its host may have rebooted, so " LEASES_DOUBT;
+	if (has_unwatched_port(from, o) && !o->problem)
+		return "its node's vipd does not answer, so once it has closed, " LEASES_DOUBT;
+	return o->problem;
+}
+
 /* Returns whether a service may get connections (WEIGHT_HEALTHY), or why not. A service with a check gets none until
  * that check has passed. */
 static enum weight_reason weight_reason(const struct offering_node *from, const struct offered *o)
@@ -107,6 +130,8 @@ static enum weight_reason weight_reason(const struct offering_node *from, const 
 	 * server may be a replica now. For other services, agent/readiness handles that case. */
 	bool lapsed = o->options.primary && (from->lapsed || may_be_replaced);
 
+	if (may_have_lost_port(from, o))
+		return WEIGHT_KILLING;
 	switch (o->state) {
 	case OFFERED_UNCHECKED:
 		break;
@@ -207,12 +232,11 @@ static void add_mistake(struct maker *g, const char *task, const struct offered 
 			o->fix);
 }
 
-/* Fills in the owner, origin and routes of a service from Nomad, Consul or Docker. `name` is NULL if the VIP is given
+/* Fills in the owner and routes of a service from Nomad, Consul or Docker. `name` is NULL if the VIP is given
  * as an address. Returns false if the VIP does not belong to the service's owner, and no allow rule of the operator
  * covers it. */
 static bool admit(struct maker *g, const struct offered *o, const char *name,
-	const struct ip_addr *address, struct offerer *by, struct backend_options *options,
-	struct backend_notes *notes)
+	const struct ip_addr *address, struct offerer *by, struct backend_options *options)
 {
 	struct arena *scratch = g->to->scratch;
 	const char *what = claims_name_vip(o, scratch);
@@ -230,8 +254,6 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 		reject_taken(g, by, o, str_or(name, what), h);
 		return false;
 	}
-	notes->origin = (struct service_origin){
-		.instance = o->origin, .owner = o->owner, .objection = o->problem};
 	options->routes = o->routes || o->routers ? grant_routes(g, by, o) : NULL;
 	/* A VIP's address can have only one owner (`framework`). So a service that a rule allows to share an address
 	 * with service files takes their owner. */
@@ -254,7 +276,10 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		.orphaned = options.elsewhere && from->down,
 		.stale = options.primary && from->stale,
 		.is_ipv6_spare = node->is_address6_spare && !offered_needs_ipv6(o),
-		.container = o->container};
+		.container = o->container,
+		.origin = {.instance = o->origin,
+			.owner = o->owner,
+			.objection = find_objection(from, o)}};
 	struct offer offer = {.name = OFFER_NO_NAME,
 		.weight = weight_reason(from, o) == WEIGHT_HEALTHY,
 		.weight_reason = (uint8_t)weight_reason(from, o),
@@ -264,8 +289,8 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		.since = o->since < UINT32_MAX ? o->since : UINT32_MAX,
 		.framework = g->framework,
 		.checked = o->state != OFFERED_UNCHECKED,
-		.unconfirmed = is_unconfirmed(from, o),
-		.failing = o->state == OFFERED_FAILS,
+		.unconfirmed = is_unconfirmed(from, o) || has_unwatched_port(from, o),
+		.failing = o->state == OFFERED_FAILS || may_have_lost_port(from, o),
 		.remembered = from->remembered,
 		.options = &options,
 		.notes = &notes,
@@ -283,8 +308,8 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		reject(g, task, o, error, NULL);
 		return;
 	}
-	if (o->owner && !admit(g, o, label.address.family ? NULL : name, &label.address, &by,
-				&options, &notes))
+	if (o->owner &&
+		!admit(g, o, label.address.family ? NULL : name, &label.address, &by, &options))
 		return;
 	offer.key = (struct service_key){
 		.protocol = o->protocol, .port = label.port, .address = label.address};

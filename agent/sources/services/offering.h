@@ -24,6 +24,7 @@ struct offering_node {
 	bool unconfirmed;
 	bool stale; /* The node's vipd has long not renewed the results of its checks. */
 	bool down;
+	bool unwatched; /* The node's vipd is away, so nobody there watches the ports that Docker has chosen. */
 	const struct document *document; /* The document that contains `text`. It may be NULL. */
 };
 

@@ -10,6 +10,7 @@
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
 #include "agent/sources/services/claims.h"
+#include "agent/sources/services/leases.h"
 
 /* The head of the state file. A line "boot ID" follows, and then what offered_to_state() writes. */
 #define FORMAT "vipd own-services 1"
@@ -36,7 +37,7 @@ struct own_services {
 	struct checks *checks;
 	struct mistakes mistakes;
 	int inotify;
-	sd_event_source *io, *settle, *look, *claim_ends;
+	sd_event_source *io, *settle, *look, *claim_ends, *check_leases;
 	/* The checksum of the linked files (service_files_links()) when they were last read, and last polled. */
 	uint64_t links_read, links_seen;
 	struct state_file *file;
@@ -95,6 +96,7 @@ static void restore(struct own_services *o, struct offered service, bool reboote
 			.replaced = service.words.replaced,
 			.old = service.words.old && service.words.replaced};
 	}
+	service.lease.unheard = true;
 	(void)offered_add_copy(service.owner ? &o->tagged : &o->list, &service);
 }
 
@@ -166,6 +168,9 @@ static void gather(struct own_services *o)
 		(void)offered_add_copy(&all, &o->tagged.list[i]);
 	for (size_t i = 0; i < all.n; i++)
 		carry_port(&all.list[i], &o->all);
+	leases_update(&all, &o->all);
+	timer_at(o->check_leases,
+		leases_are_watched(&all) ? now_ns() + LEASES_CHECK_EVERY : UINT64_MAX);
 	offered_set_backups(&all);
 	ends = claims_update(&all, &o->all, &others, now);
 	timer_at(o->claim_ends, ends ? now_ns() + (ends - now) * NSEC_PER_SEC : UINT64_MAX);
@@ -278,7 +283,7 @@ static bool listens_only6(
 void own_services_follow_ports(
 	struct own_services *o, const struct listeners *ports, const struct target_finder *finder)
 {
-	bool changed = false;
+	bool changed = leases_follow_ports(&o->all, ports);
 
 	for (size_t i = 0; i < o->all.n; i++) {
 		struct offered *service = &o->all.list[i];
@@ -306,6 +311,17 @@ void own_services_follow_ports(
 static int on_claim_ends(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	on_checked(userdata);
+	return 0;
+}
+
+static int on_check_leases(sd_event_source *source, uint64_t usec, void *userdata)
+{
+	struct own_services *o = userdata;
+
+	if (leases_check(&o->all))
+		on_checked(o);
+	else
+		timer_at(o->check_leases, now_ns() + LEASES_CHECK_EVERY);
 	return 0;
 }
 
@@ -475,6 +491,7 @@ int own_services_new(sd_event *loop, const struct config *config, const struct n
 	o->settle = loop_timer(loop, on_settled, o);
 	o->look = loop_timer(loop, on_look, o);
 	o->claim_ends = loop_timer(loop, on_claim_ends, o);
+	o->check_leases = loop_timer(loop, on_check_leases, o);
 	/* The folder gets the mode that tmpfiles.conf gives it, in spite of the umask. */
 	if (*config->offers_dir && mkdir(config->offers_dir, 0755) == 0)
 		(void)chmod(config->offers_dir, 0755);
@@ -491,6 +508,7 @@ struct own_services *own_services_free(struct own_services *o)
 	sd_event_source_disable_unref(o->settle);
 	sd_event_source_disable_unref(o->look);
 	sd_event_source_disable_unref(o->claim_ends);
+	sd_event_source_disable_unref(o->check_leases);
 	close(o->inotify);
 	checks_free(o->checks);
 	state_file_free(o->file);

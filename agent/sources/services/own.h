@@ -40,8 +40,8 @@ struct target_finder {
 	bool (*find)(void *userdata, const struct service_key *port, struct service_key *ret);
 	void *userdata;
 };
-/* Call this when one of this host's ports may have changed. It tells the checks, and updates each service's DNAT
- * targets (offered.targets). These are kept over a restart, but not over a reboot. */
+/* Call this when one of this host's ports may have changed. It tells the checks and the leases, and updates each
+ * service's DNAT targets (offered.targets). These are kept over a restart, but not over a reboot. */
 void own_services_follow_ports(
 	struct own_services *o, const struct listeners *ports, const struct target_finder *finder);
 

@@ -68,7 +68,8 @@ static size_t count_line(const char *word, const char *text)
 	return text ? strlen(word) + strlen(text) + 2 : 0;
 }
 
-/* Of the further lines of a tagged service, and of its claims. */
+/* Of the further lines of a tagged service, and of its claims. The line "lease" needs no count: it fits where the times
+ * of such a service and of its claim are 0. */
 static size_t count_tagged_bytes(const struct offered *o)
 {
 	size_t n_claim = CLAIM_LINE_BYTES + strlen(o->owner);
@@ -687,6 +688,21 @@ static const char *const results[] = {
 	[OFFERED_MISTAKEN] = "wrong",
 };
 
+static const char *const lease_terms[] = {
+	[LEASE_NONE] = "",
+	[LEASE_TASK] = "task",
+	[LEASE_BOOT] = "boot",
+	[LEASE_DAEMON] = "daemon",
+};
+
+static void write_lease(FILE *f, const struct lease *lease, bool own)
+{
+	fprintf(f, "lease %s\n", lease_terms[lease->term]);
+	if (own)
+		fprintf(f, "process %d %" PRIu64 " %d\n", lease->seen.process.pid,
+			lease->seen.process.started, lease->seen.ended);
+}
+
 static void write_tagged(FILE *f, const struct offered *o)
 {
 	fprintf(f, "by %s %s\n", o->owner, o->origin);
@@ -778,6 +794,8 @@ static char *to_text(const struct offered_list *l, bool own)
 			fprintf(f, "routers %s\n", o->routers);
 		if (o->listens_only6)
 			fputs("v6\n", f);
+		if (o->lease.term)
+			write_lease(f, &o->lease, own);
 	}
 	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
 		fprintf(f, "claim %s %s %" PRIu64 " %" PRIu64 "\n", c->owner, c->what, c->since,
@@ -890,9 +908,24 @@ static bool take_tagged(struct offered *o, const char *line)
 		set_text(&o->fix, value, strnlen(value, SERVICE_PROBLEM_MAX));
 	} else if (strncmp(line, "why ", 4) == 0) {
 		set_text(&o->problem, value, strnlen(value, SERVICE_PROBLEM_MAX));
+	} else if (strncmp(line, "lease ", 6) == 0) {
+		for (size_t i = 0; i < ARRAY_SIZE(lease_terms); i++)
+			if (strcmp(value, lease_terms[i]) == 0)
+				o->lease.term = (enum lease_term)i;
 	} else {
 		return false;
 	}
+	return true;
+}
+
+static bool take_process(struct offered *o, const char *line)
+{
+	struct process p;
+	int ended;
+
+	if (sscanf(line, "process %9d %" SCNu64 " %1d", &p.pid, &p.started, &ended) != 3)
+		return false;
+	o->lease.seen = (struct lease_seen){.process = p, .ended = ended};
 	return true;
 }
 
@@ -948,7 +981,8 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 	int at = 0;
 
 	if ((o->owner && take_tagged(o, line)) ||
-		(own && (take_endpoint(o, line) || take_check_port(o, line))))
+		(own && (take_endpoint(o, line) || take_check_port(o, line) ||
+				take_process(o, line))))
 		return true;
 	if (strncmp(line, "at ", 3) == 0)
 		(void)ip_addr_parse(line + 3, &o->address);

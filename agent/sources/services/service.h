@@ -39,6 +39,7 @@
  *	why its check fails: alive
  *	fix what to do about a mistake
  *	routers router=shop priority=46 tls shop.example.com/api
+ *	lease task			a program has chosen the port (enum lease_term)
  *	claim nomad/default web 1767225600 0
  *
  * `routers` (traefik/router.h) replaces `routes`, which has only what a pool of version 0.2.0 may serve. A mistake has those
@@ -49,6 +50,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "agent/sources/services/process.h"
 #include "agent/table/notes.h"
 #include "agent/table/options.h"
 #include "agent/table/zones.h"
@@ -93,6 +95,35 @@ struct check_port {
 	enum check_host host;
 };
 
+/* For how long a port that a program has chosen stays with its service (leases.h). */
+enum lease_term {
+	LEASE_NONE, /* The user has chosen the port, or vipd cannot tell who has. */
+	/* Nomad keeps the port over restarts of the task, and chooses at random. */
+	LEASE_TASK,
+	/* Docker with live-restore keeps the port over its own restart. After a boot it hands out the same numbers again. */
+	LEASE_BOOT,
+	LEASE_DAEMON, /* Docker hands out the same numbers again after each of its restarts. */
+};
+
+/* The length of the short form of a container's id. */
+#define LEASE_ID_MAX 12
+
+/* Only its `term` is known to other nodes. */
+struct lease {
+	enum lease_term term;
+	/* The container that has the port, and the runtime's number for its first process; empty and 0 if not known. */
+	char container[LEASE_ID_MAX + 1];
+	int told_pid;
+	bool unheard; /* The program does not confirm the service now, so this is its last word. */
+	/* What vipd has found out itself. */
+	struct lease_seen {
+		struct process process;
+		enum { LEASE_PORT_NEW, LEASE_PORT_OPEN, LEASE_PORT_CLOSED } port;
+		bool process_ended;
+		bool ended; /* The service gets no connections. */
+	} seen;
+};
+
 /* In place of offered.standby_socket: an earlier release took the server for a standby, and did not note its socket. */
 #define OFFERED_SOME_SOCKET UINT64_MAX
 
@@ -118,6 +149,7 @@ struct offered {
 	/* It listens at its node's spare IPv6 address, and not at the IPv4 address. Its line is not counted in
 	 * SERVICES_TEXT_MAX, so over 450 such services with the longest texts would not fit into the document. */
 	bool listens_only6;
+	struct lease lease;
 	/* Only its own node knows the rest. */
 	uint64_t file; /* a hash of the path */
 	unsigned int line;
@@ -237,6 +269,7 @@ void offered_from_text(struct offered_list *ret, const void *text, size_t n);
  *	listener 4097
  *	standby 4097
  *	interval 30000000000
+ *	process 4711 123456 0		of a lease: the process's number and start, and whether the lease has ended
  */
 char *offered_to_state(const struct offered_list *l);
 void offered_from_state(struct offered_list *ret, const char *text);

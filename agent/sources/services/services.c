@@ -9,6 +9,7 @@
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
 #include "agent/sources/services/hosts.h"
+#include "agent/sources/services/leases.h"
 
 /* The services that fail their check: lines "PORT NAME PROBLEM". It only explains. */
 #define PROBLEMS "checks"
@@ -240,7 +241,7 @@ struct check_result *services_checks(const struct services *s, size_t *ret_n)
 	for (size_t i = 0; i < own->n; i++) {
 		const struct offered *o = &own->list[i];
 
-		if (!o->owner || (o->state != OFFERED_FAILS && !o->unclear))
+		if (!o->owner || (o->state != OFFERED_FAILS && !o->unclear && !o->lease.seen.ended))
 			continue;
 		list[*ret_n] = (struct check_result){.protocol = o->protocol,
 			.port = o->port,
@@ -248,6 +249,12 @@ struct check_result *services_checks(const struct services *s, size_t *ret_n)
 			.last = o->state,
 			.unclear = o->unclear,
 			.problem = o->unclear ? NULL : "timed out"};
+		/* A service that is only stopping would keep its UDP flows, and the session cookies of a pool. */
+		if (o->lease.seen.ended) {
+			list[*ret_n].state = CHECK_UNHEALTHY;
+			list[*ret_n].problem = list[*ret_n].gist =
+				"it has ended while vipd cannot ask its runtime, so " LEASES_DOUBT;
+		}
 		memcpy(list[(*ret_n)++].name, o->name, sizeof(o->name));
 	}
 	return list;

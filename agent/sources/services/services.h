@@ -59,7 +59,8 @@ struct ip_addr *services_list_remembered(const struct services *s, size_t *ret_n
 const struct document_head *services_find_remembered(
 	const struct services *s, const struct ip_addr *address);
 
-/* As checks_list(), and then the tagged services whose last result only holds (sources/local/holds.h). */
+/* As checks_list(), and then the tagged services whose last result only holds (sources/local/holds.h), or whose
+ * lease has ended (leases.h). */
 struct check_result *services_checks(const struct services *s, size_t *ret_n);
 /* What the check of a backend on any node says; NULL: nothing is known. The caller frees. */
 char *services_problem(const struct services *s, const struct vip_backend *b);
