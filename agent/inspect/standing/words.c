@@ -3,6 +3,7 @@
 #include "agent/base/arena.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/standing/reasons.h"
+#include "agent/sources/services/leases.h"
 #include "agent/table/destination.h"
 
 /* A VIP's message examines at most BACKENDS_READ faulty backends. It names at most CAUSES_NAMED causes, each with at
@@ -53,6 +54,9 @@ static void read_foreign_answer(struct cause *c, const char *answer)
 {
 	if (str_ends_with(answer, "timed out"))
 		c->row.fix = "find out why it does not answer: it may hang or be overloaded";
+	if (str_ends_with(answer, LEASES_DOUBT))
+		c->row.fix = "run vipctl status on that host: vipd must run there, and reach Docker or "
+			     "Nomad";
 	c->text_has_details = str_ends_with(answer, c->row.text);
 }
 
