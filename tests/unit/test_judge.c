@@ -40,6 +40,7 @@ struct court {
 	struct backend_options options[N];
 	struct known known[N];
 	struct judge_options settings;
+	uint8_t family; /* The family of the VIP's address. */
 	struct judgement *j;
 };
 
@@ -95,8 +96,9 @@ static struct evidence evidence_of(const struct court *c, size_t i)
  * the backend also loses its open connections. */
 static void expect(struct court *c, const char *wanted)
 {
-	const struct vip vip = {
-		.key.protocol = IPPROTO_UDP, .n_backends = strlen(wanted), .backends = c->backends};
+	const struct vip vip = {.key = {.address.family = c->family, .protocol = IPPROTO_UDP},
+		.n_backends = strlen(wanted),
+		.backends = c->backends};
 	struct evidence evidence[N];
 	char got[N + 1] = "";
 
@@ -619,6 +621,28 @@ static void test_the_primary_stays_in_small_troubles(void **state)
 	}
 }
 
+static void test_a_spare_address_is_left_to_nodes_without_ipv4(void **state)
+{
+	static const struct backend_notes spare = {.is_ipv6_spare = true};
+	struct court *c = *state;
+
+	c->family = AF_INET6;
+	c->backends[0].notes = &spare;
+	expect(c, "11");
+	c->settings.has_ipv4 = true;
+	expect(c, "01");
+	assert_false(c->j->silent || c->j->backends[0].out);
+	/* Neither a backup nor a standby takes the place of a backend that works by IPv4. */
+	c->options[1].backup = true;
+	expect(c, "00");
+	assert_true(c->j->silent);
+	set_roles(c, "Ps");
+	expect(c, "0x");
+	assert_true(c->j->silent);
+	c->family = AF_INET;
+	expect(c, "1x");
+}
+
 /* A VIP that cannot lead to the primary is marked `silent`, so that DNS sends clients to the other address family. */
 static void test_a_family_without_the_primary_is_silent(void **state)
 {
@@ -678,6 +702,7 @@ int main(void)
 		TEST(test_a_failed_check_alone_cuts_nothing),
 		TEST(test_a_server_that_passes_waits_for_its_role),
 		TEST(test_the_primary_stays_in_small_troubles),
+		TEST(test_a_spare_address_is_left_to_nodes_without_ipv4),
 		TEST(test_a_family_without_the_primary_is_silent),
 		TEST(test_a_backend_without_the_option_is_no_primary),
 	};

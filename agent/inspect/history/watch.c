@@ -238,7 +238,7 @@ static void change_silent(struct watch *w)
 
 	for (size_t i = 0; i < d->n_silent; i++)
 		fresh.list[i] = (struct lasting_item){
-			d->silent[i], REFUSAL_NONE, "none of its backends listens"};
+			d->silent[i], REFUSAL_NONE, "none of its backends takes connections"};
 	change_lasting(w, &w->silent, fresh, EVENT_SILENT, EVENT_SILENCE_OVER);
 }
 
