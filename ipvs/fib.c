@@ -83,6 +83,7 @@ struct reader {
 	fib_fn fn;
 	void *userdata;
 	int link; /* Only routes through the interface with this index count; 0 matches any. */
+	uint32_t priority; /* Rules that come before this priority are skipped. */
 };
 
 static int on_attribute(const struct nlattr *a, void *userdata)
@@ -153,14 +154,24 @@ static int on_rule(void *userdata, const struct nlmsghdr *message)
 	return 0;
 }
 
+static int on_priority(const struct nlattr *a, void *priority)
+{
+	if (mnl_attr_get_type(a) == FRA_PRIORITY)
+		*(uint32_t *)priority = mnl_attr_get_u32(a);
+	return MNL_CB_OK;
+}
+
 static int on_source_rule(void *userdata, const struct nlmsghdr *message)
 {
 	const struct reader *r = userdata;
 	const struct fib_rule_hdr *rule = mnl_nlmsg_get_payload(message);
+	uint32_t priority = 0;
 
 	if (mnl_nlmsg_get_payload_len(message) < sizeof(*rule))
 		return -EBADMSG;
-	*(bool *)r->userdata |= rule->family == r->family && rule->src_len;
+	(void)mnl_attr_parse(message, sizeof(*rule), on_priority, &priority);
+	*(bool *)r->userdata |=
+		rule->family == r->family && rule->src_len && priority >= r->priority;
 	return 0;
 }
 
@@ -214,14 +225,25 @@ int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata)
 	return each(on_route, (struct reader){&barriers, family, fn, userdata});
 }
 
-int fib_has_source_rule(uint8_t family, bool *ret)
+static int find_source_rule(uint8_t family, uint32_t priority, bool *ret)
 {
 	bool has = false;
-	int r = each(on_source_rule, (struct reader){&any_rule, family, .userdata = &has});
+	int r = each(on_source_rule,
+		(struct reader){&any_rule, family, .userdata = &has, .priority = priority});
 
 	if (r == 0)
 		*ret = has;
 	return r;
+}
+
+int fib_has_source_rule(uint8_t family, bool *ret)
+{
+	return find_source_rule(family, 0, ret);
+}
+
+int fib_fallback_hides_source_rule(uint8_t family, bool *ret)
+{
+	return find_source_rule(family, FALLBACK_PRIORITY, ret);
 }
 
 static int on_match(void *userdata, const struct nlmsghdr *message)

@@ -149,6 +149,19 @@ static void apply(struct fallbacks *f)
 	f->error = r;
 }
 
+/*
+ * A host with two private interfaces may send each address' answers out by its own interface. A fallback would override
+ * that for the cluster's network, so such a host does without.
+ */
+static bool is_wanted(const struct node *node)
+{
+	bool overrides = false;
+
+	if (node->nat_source.family)
+		(void)fib_fallback_hides_source_rule(node->nat_source.family, &overrides);
+	return *node->public_link && !overrides;
+}
+
 void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct vip_table *table)
 {
 	bool has_moved = !node_is_private(node_main_address(node)) && *node->link;
@@ -162,7 +175,7 @@ void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct
 		if (!table || has_other_hosts(&s, &f->networks.list[i]))
 			add_network(&s.found, &f->networks.list[i]);
 	if (s.found.n || has_moved)
-		replace(f, (struct networks){*node->public_link ? s.found.n : 0, s.found.list});
+		replace(f, (struct networks){is_wanted(node) ? s.found.n : 0, s.found.list});
 	apply(f);
 }
 

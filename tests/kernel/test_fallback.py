@@ -49,6 +49,17 @@ def test_they_do_not_take_the_public_link():
         wait_until(lambda: not fallbacks(), "they go with the setting")
 
 
+def test_behind_nat_they_override_no_rule_for_a_source():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        ip(["link add out0 up type dummy", "address add 10.7.0.2/24 dev out0", "route replace default via 10.7.0.1",
+            "route add default via 10.7.0.1 table 100", "rule add from 10.7.0.2 table 100 priority 100"], node.netns)
+        node.start_vipd(masters=None, services_dir=node.dir, audit_interval="1s")
+        wait_until(lambda: "32761:" in node.run("ip rule").stdout, "an earlier rule is no obstacle")
+        ip(["rule del priority 100", "rule add from 10.7.0.2 table 100 priority 32765"], node.netns)
+        wait_until(lambda: "out0" in node.run(f"ip route get {PRIVATE[0]} from 10.7.0.2").stdout, "the rule counts")
+
+
 @pytest.mark.long
 def test_nor_do_those_for_a_host_behind_a_router():
     with Cluster(nodes=1) as cluster:
