@@ -48,13 +48,13 @@ static bool is_off(const char *path)
 
 /*
  * Only the name shows that a bridge is Podman's, so one that was given another name is missed. Other interfaces that do
- * not forward may well have clients of VIPs, such as a laptop's tunnel.
+ * not forward may well have clients of VIPs, such as a laptop's tunnel. podman0 is of the default network.
  */
 void bridges_add_podman(struct bridges *b)
 {
 	glob_t found = {0};
 
-	(void)glob(SETTINGS "podman[0-9]*/forwarding", GLOB_NOSORT, NULL, &found);
+	(void)glob(SETTINGS "podman[1-9]*/forwarding", GLOB_NOSORT, NULL, &found);
 	for (size_t i = 0; i < found.gl_pathc; i++) {
 		const char *name = found.gl_pathv[i] + strlen(SETTINGS);
 
