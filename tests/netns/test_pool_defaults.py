@@ -241,6 +241,20 @@ def test_an_internal_pool_refuses_visitors(rented):
     assert "refuses clients at public addresses" in s.vipctl("why", f"http://{OUTER}:15000/", status=None)
 
 
+def test_an_internal_pool_refuses_neighbours_behind_nat(rented):
+    s = rented
+    for node, last in (s.public, 11), (s.visitor, 1):
+        node.run(f"ip address flush dev pub0; ip address add 192.168.7.{last}/24 dev pub0")
+    s.public.run("ip route replace default via 192.168.7.1")
+    s.visitor.run(f"ip route add {s.public.address} via 192.168.7.11; ip address add 192.168.50.1/32 dev lo")
+    start_internal(s, [{"bindPort": 15000}])
+    for target in "192.168.7.11:15000", "192.168.7.11:9090/metrics", f"{s.public.address}:15000":
+        assert ask(s.visitor, target) == 0, target
+    s.visitor.run("ip route add 192.168.7.11 dev pub0 src 192.168.50.1")
+    assert ask(s.visitor, "192.168.7.11:15000") == 0, "nor does a client of a routed network get in"
+    assert ask(s.public, "192.168.7.11:15000") == 200
+
+
 def test_an_internal_pool_admits_whom_it_names(rented):
     start_internal(rented, [{"bindPort": 15000, "allow": ["0.0.0.0/0"]}, {"bindPort": 15002, "bindAddress": OUTER},
                             {"bindPort": 15003}], close_public="yes")

@@ -16,6 +16,16 @@ static struct prefix network_of(struct prefix p)
 	return p;
 }
 
+static struct prefix find_outer(const struct node *node)
+{
+	const struct ip_addr *a = node->nat_source.family ? &node->nat_source : &node->public_source;
+
+	for (size_t i = 0; i < node->n_subnets; i++)
+		if (ip_addr_equal(&node->subnets[i].address, a))
+			return node->subnets[i];
+	return (struct prefix){*a, (uint8_t)(8 * ip_addr_len(a->family))};
+}
+
 struct inside inside_of_node(const struct config *config, const struct node *node)
 {
 	const struct ip_addr *own = node_main_address(node);
@@ -24,9 +34,11 @@ struct inside inside_of_node(const struct config *config, const struct node *nod
 	/* A cluster at public addresses has no inside. Until the node has an address, it may get a private one. */
 	if (!config->close_public.on || (node_is_usable(own) && !node_is_private(own)))
 		return (struct inside){0};
-	if (in.has_outer_link)
-		in.addresses[0] = *own;
-	in.addresses[1] = config->node_address6;
+	if (in.has_outer_link) {
+		in.address = *own;
+		in.outer = find_outer(node);
+	}
+	in.address6 = config->node_address6;
 	/* The networks of an outer link may have the provider's other customers. */
 	for (size_t i = 0; i < node->n_subnets && !in.has_outer_link; i++) {
 		const struct prefix *lan = &node->subnets[i];
@@ -64,16 +76,32 @@ void inside_put_pool(FILE *out, const struct pool *p)
 		inside_put_clients(out, p->proxies[i]);
 }
 
+/* HAProxy does not know by which link a client has come. A neighbour on the outer link may also route to the cluster's
+ * address, but gets answers only at an address of that link's network. */
+static void put_outer_refusal(FILE *out, const struct prefix *outer, const char *action)
+{
+	const struct prefix network = network_of(*outer);
+	char text[PREFIX_STRLEN];
+
+	fprintf(out, "\tacl vipd_outer src %s\n", prefix_format(&network, text));
+	if (node_is_private(&outer->address))
+		fprintf(out, "\tacl vipd_outer dst %s\n", ip_addr_format(&outer->address, text));
+	fprintf(out, "\t%s if vipd_outer !vipd_inside\n", action);
+}
+
 void inside_put_refusal(FILE *out, const struct inside *in, const char *action)
 {
 	char text[PREFIX_STRLEN];
 
-	for (size_t i = 0; i < ARRAY_SIZE(in->addresses); i++)
-		put_address(out, &in->addresses[i]);
+	put_address(out, &in->address6);
 	for (size_t i = 0; i < in->n_lans; i++)
 		inside_put_clients(out, prefix_format(&in->lans[i], text));
-	fprintf(out,
-		"\tacl vipd_inside src_is_local\n"
-		"\t%s unless vipd_inside or { dst " PRIVATE " }%s\n",
-		action, in->has_outer_link ? " { src " PRIVATE " }" : "");
+	fputs("\tacl vipd_inside src_is_local\n", out);
+	if (in->outer.address.family)
+		put_outer_refusal(out, &in->outer, action);
+	fprintf(out, "\t%s unless vipd_inside or { dst " PRIVATE " }%s", action,
+		in->has_outer_link ? " { src " PRIVATE " }" : "");
+	if (in->address.family)
+		fprintf(out, " or { dst %s }", ip_addr_format(&in->address, text));
+	fputc('\n', out);
 }

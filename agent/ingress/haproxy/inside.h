@@ -22,8 +22,10 @@ struct inside {
 	bool refuses_others;
 	/* Visitors come by another link than the cluster's. Behind NAT, that link has a private address. */
 	bool has_outer_link;
-	/* The cluster uses these addresses, so they are open to all clients. */
-	struct ip_addr addresses[2];
+	/* The outer link's own address with its network, whose other machines are strangers. It may be unknown. */
+	struct prefix outer;
+	/* The cluster uses these addresses, so they are open to clients with public addresses, too. */
+	struct ip_addr address, address6;
 	/* The cluster's link has these public IPv6 networks. */
 	size_t n_lans;
 	struct prefix lans[INSIDE_LANS_MAX];
