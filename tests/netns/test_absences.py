@@ -95,6 +95,7 @@ def test_a_machine_that_soon_gets_the_address_is_only_the_last_resort(provider):
     provider.wait_used([worker], "only")
     said = stays.vipctl("why", f"{worker.address}:8080", json=False).stdout
     assert "may be another machine" in " ".join(said.split())
+    assert "is back without vipd" in stays.vipctl("why", "web", json=False).stdout
     stranger.power_off()
     worker.boot()
     provider.wait_used([*others, worker])

@@ -22,6 +22,7 @@ enum circumstance {
 	RESTING = 1 << 11, /* The backend gets no connections, but is not at fault. */
 	/* The primary's port is closed, so promoting a standby makes no second primary. */
 	HOLDER_CLOSED = 1 << 12,
+	LAPSED = 1 << 13, /* The host answers without its vipd, and may be another machine. */
 };
 
 _Static_assert(OUTLIER_FAILURES == 5 && OUTLIER_HALT / NSEC_PER_SEC == 30, "the words name these");
@@ -53,6 +54,10 @@ static const struct reason_row rows[] = {
 		"an instance is out of service on", "none needed, unless it should serve"},
 	{REASON_TASK, KILLING, "stopping", "it is being killed", "a task is being killed on",
 		"none needed, unless it should not end"},
+	{REASONS_HOST, LAPSED, "host-down",
+		"its node was down, and the host that answers has no vipd: it may be another machine",
+		"back without vipd", "start vipd there, or run vipctl forget --force NODE",
+		.hosts_first = true},
 	{REASON_HOST_DOWN, HOST_AWAY, "host-down", "its node is down", "down", HOST_FIX,
 		.hosts_first = true},
 	{REASON_HOST_DEAD, HOST_AWAY, "host-down",
@@ -177,6 +182,7 @@ static unsigned int circumstances_of(const struct standing *s, size_t i)
 	const char *loopback = why_loopback(in, s->vip, b);
 	const struct node_health *host =
 		array_find(in->healths, in->n_healths, sizeof(*host), &b->agent, array_cmp_address);
+	const struct overlay_node *node = in->liveness ? liveness_find(in->liveness, &b->agent) : NULL;
 
 	return (s->holder_closed ? HOLDER_CLOSED : 0) |
 	       (s->backends[i].task_health == WEIGHT_KILLING ? KILLING : 0) |
@@ -186,6 +192,7 @@ static unsigned int circumstances_of(const struct standing *s, size_t i)
 	       (b->unconfirmed ? UNCONFIRMED : 0) | (b->checked ? CHECKED : 0) |
 	       (task_id_is_service(b->task) ? SERVICE : 0) | (host && host->until ? 0 : HOST_AWAY) |
 	       (standing_is_cut_off(s) ? CUT_OFF : 0) |
+	       (node && node->lapsed && liveness_only_host_answers(node->status) ? LAPSED : 0) |
 	       (str_equal(loopback, "127.0.0.1") ? LOOPBACK4 : 0) |
 	       (str_equal(loopback, "::1") ? LOOPBACK6 : 0);
 }
