@@ -246,11 +246,11 @@ const char *families_unused(const struct families *f, const struct node *node,
 	if (!twin || !desired || !does_better(desired, twin, vip) ||
 		families_node_lacks(f, node, twin) || desired_refusal(desired, twin, NULL))
 		return NULL;
-	if (rank_of(desired, vip) >= 0)
-		return "a better backend listens only on IPv4; the name leads there";
 	if (six && has_spare_address(vip))
 		return "backends with a public IPv6 address need node_address6; the name leads to "
 		       "IPv4";
+	if (rank_of(desired, vip) >= 0)
+		return "a better backend listens only on IPv4; the name leads there";
 	if (vip_options_of(vip).primary)
 		return six ? "no primary listens on IPv6; the name leads to IPv4"
 			   : "no primary listens on IPv4; the name leads to IPv6";

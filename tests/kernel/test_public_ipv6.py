@@ -69,6 +69,25 @@ def test_a_name_leads_there_only_if_it_must_or_may(lan):
     wait_until(lambda: status(web) == "OK", "status has no note")
 
 
+def test_another_port_of_the_name_and_another_machine_keep_ipv6(lan):
+    client, web, other = lan
+    offer(web, 80, "")
+    offer(web, 81, f"[{web.address6}]")
+    (web.dir / "services/81.conf").write_text("[six]\nvip = s80:81\n")
+    offer(web, 82, more=f"address = {other.address6}\ncheck = /bin/true\n")
+    start(client), start(web)
+    wait_until(lambda: web.address6 in used(client, 80) & used(client, 81) and used(client, 82) == {other.address6},
+               "all three are in use by IPv6")
+
+
+def test_doctor_asks_for_the_family_that_a_name_has(lan):
+    _, web, _ = lan
+    offer(web, 81, f"[{web.address6}]")
+    start(web)
+    wait_until(lambda: resolve(web, 81, "AAAA") and not resolve(web, 81, "A"), "the name has only IPv6")
+    assert "does not answer DNS" not in web.vipctl("doctor", json=False).stdout
+
+
 def test_a_node_with_only_ipv6_uses_it(lan):
     client, web, six = lan
     six.run("ip -4 address flush dev eth0")

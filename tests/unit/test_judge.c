@@ -632,6 +632,7 @@ static void test_a_spare_address_is_left_to_nodes_without_ipv4(void **state)
 	c->settings.has_ipv4 = true;
 	expect(c, "01");
 	assert_false(c->j->silent || c->j->backends[0].out);
+	assert_int_equal(c->j->prospect, PROSPECT_MAKESHIFT);
 	/* Neither a backup nor a standby takes the place of a backend that works by IPv4. */
 	c->options[1].backup = true;
 	expect(c, "00");

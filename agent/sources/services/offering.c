@@ -264,6 +264,20 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 
 /* ---- all services ---- */
 
+/* All ports of a name share its addresses. So if one of them needs IPv6, clients may come by IPv6 for the others, too. */
+static bool is_ipv6_spare(const struct offered_list *node, const struct offered *o)
+{
+	size_t n_name = strcspn(o->vip, ":") + 1;
+
+	if (!node->is_address6_spare || o->options.elsewhere)
+		return false;
+	for (size_t i = 0; i < node->n; i++)
+		if (offered_needs_ipv6(&node->list[i]) &&
+			strncmp(node->list[i].vip, o->vip, n_name) == 0)
+			return false;
+	return true;
+}
+
 static void add_service(struct maker *g, const struct offering_node *from, const struct offered *o)
 {
 	const struct offered_list *node = g->list;
@@ -275,7 +289,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	struct backend_notes notes = {.primary = o->words,
 		.orphaned = options.elsewhere && from->down,
 		.stale = options.primary && from->stale,
-		.is_ipv6_spare = node->is_address6_spare && !offered_needs_ipv6(o),
+		.is_ipv6_spare = is_ipv6_spare(node, o),
 		.container = o->container,
 		.origin = {.instance = o->origin,
 			.owner = o->owner,
