@@ -32,8 +32,8 @@ bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
 	a = notes_or_none(a);
 	b = notes_or_none(b);
 	return words_equal(&a->primary, &b->primary) && a->orphaned == b->orphaned &&
-	       a->is_ipv6_spare == b->is_ipv6_spare &&
-	       a->stale == b->stale && container_port_equal(&a->container, &b->container) &&
+	       a->is_ipv6_spare == b->is_ipv6_spare && a->stale == b->stale &&
+	       container_port_equal(&a->container, &b->container) &&
 	       origin_equal(&a->origin, &b->origin);
 }
 

@@ -18,7 +18,8 @@ static struct prefix network_of(struct prefix p)
 
 static struct prefix find_outer(const struct node *node)
 {
-	const struct ip_addr *a = node->nat_source.family ? &node->nat_source : &node->public_source;
+	const struct ip_addr *a =
+		node->nat_source.family ? &node->nat_source : &node->public_source;
 
 	for (size_t i = 0; i < node->n_subnets; i++)
 		if (ip_addr_equal(&node->subnets[i].address, a))

@@ -240,7 +240,8 @@ const struct problem_kind kinds_of_link[] = {
 		"the link to the cluster is down", NODE_LINK_FIX},
 	{"public-ipv6", "link", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_public_ipv6,
 		"clients come to a public IPv6 address",
-		"set node_address6 in vipd.conf: to a private address, or to this one if its path is "
+		"set node_address6 in vipd.conf: to a private address, or to this one if its path "
+		"is "
 		"safe"},
 	{0},
 };

@@ -55,7 +55,8 @@ static const struct reason_row rows[] = {
 	{REASON_TASK, KILLING, "stopping", "it is being killed", "a task is being killed on",
 		"none needed, unless it should not end"},
 	{REASONS_HOST, LAPSED, "host-down",
-		"its node was down, and the host that answers has no vipd: it may be another machine",
+		"its node was down, and the host that answers has no vipd: it may be another "
+		"machine",
 		"back without vipd", "start vipd there, or run vipctl forget --force NODE",
 		.hosts_first = true},
 	{REASON_HOST_DOWN, HOST_AWAY, "host-down", "its node is down", "down", HOST_FIX,
@@ -182,7 +183,8 @@ static unsigned int circumstances_of(const struct standing *s, size_t i)
 	const char *loopback = why_loopback(in, s->vip, b);
 	const struct node_health *host =
 		array_find(in->healths, in->n_healths, sizeof(*host), &b->agent, array_cmp_address);
-	const struct overlay_node *node = in->liveness ? liveness_find(in->liveness, &b->agent) : NULL;
+	const struct overlay_node *node =
+		in->liveness ? liveness_find(in->liveness, &b->agent) : NULL;
 
 	return (s->holder_closed ? HOLDER_CLOSED : 0) |
 	       (s->backends[i].task_health == WEIGHT_KILLING ? KILLING : 0) |

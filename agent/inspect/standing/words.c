@@ -55,8 +55,9 @@ static void read_foreign_answer(struct cause *c, const char *answer)
 	if (str_ends_with(answer, "timed out"))
 		c->row.fix = "find out why it does not answer: it may hang or be overloaded";
 	if (str_ends_with(answer, LEASES_DOUBT))
-		c->row.fix = "run vipctl status on that host: vipd must run there, and reach Docker or "
-			     "Nomad";
+		c->row.fix =
+			"run vipctl status on that host: vipd must run there, and reach Docker or "
+			"Nomad";
 	c->text_has_details = str_ends_with(answer, c->row.text);
 }
 
