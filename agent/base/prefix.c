@@ -43,6 +43,13 @@ const char *prefix_format(const struct prefix *p, char buf[static PREFIX_STRLEN]
 	return buf;
 }
 
+struct prefix prefix_network(struct prefix p)
+{
+	for (size_t bit = p.length; bit < 8 * sizeof(p.address.bytes); bit++)
+		p.address.bytes[bit / 8] &= (uint8_t) ~(0x80 >> bit % 8);
+	return p;
+}
+
 bool prefix_covers(const struct prefix *p, const struct ip_addr *a)
 {
 	size_t whole = p->length / 8;

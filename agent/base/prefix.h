@@ -12,5 +12,7 @@ int prefix_parse(const char *text, struct prefix *ret);
 /* Writes it as prefix_parse() reads it; returns buf. */
 #define PREFIX_STRLEN (IP_ADDR_STRLEN + 4)
 const char *prefix_format(const struct prefix *p, char buf[static PREFIX_STRLEN]);
+/* Returns the prefix with the host's bits cleared. */
+struct prefix prefix_network(struct prefix p);
 bool prefix_covers(const struct prefix *p, const struct ip_addr *a);
 bool prefixes_cover(const struct prefix *list, size_t n, const struct ip_addr *a);

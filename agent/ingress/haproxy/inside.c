@@ -8,14 +8,6 @@
 /* The Internet routes none of these networks. */
 #define PRIVATE CONFIG_PRIVATE_NETWORKS(" ") " 100.64.0.0/10 169.254.0.0/16 fe80::/10"
 
-/* Clears the host's bits, so that a new temporary address of the node causes no reload. */
-static struct prefix network_of(struct prefix p)
-{
-	for (size_t bit = p.length; bit < 8 * sizeof(p.address.bytes); bit++)
-		p.address.bytes[bit / 8] &= (uint8_t) ~(0x80 >> bit % 8);
-	return p;
-}
-
 static struct prefix find_outer(const struct node *node)
 {
 	const struct ip_addr *a =
@@ -40,14 +32,15 @@ struct inside inside_of_node(const struct config *config, const struct node *nod
 		in.outer = find_outer(node);
 	}
 	in.address6 = config->node_address6;
-	/* The networks of an outer link may have the provider's other customers. */
+	/* The networks of an outer link may have the provider's other customers. Only the network is kept, so that a
+	 * new temporary address of the node causes no reload. */
 	for (size_t i = 0; i < node->n_subnets && !in.has_outer_link; i++) {
 		const struct prefix *lan = &node->subnets[i];
 
 		if (lan->address.family == AF_INET6 && !node_is_private(&lan->address) &&
 			!prefixes_cover(in.lans, in.n_lans, &lan->address) &&
 			in.n_lans < INSIDE_LANS_MAX)
-			in.lans[in.n_lans++] = network_of(*lan);
+			in.lans[in.n_lans++] = prefix_network(*lan);
 	}
 	return in;
 }
@@ -81,7 +74,7 @@ void inside_put_pool(FILE *out, const struct pool *p)
  * address, but gets answers only at an address of that link's network. */
 static void put_outer_refusal(FILE *out, const struct prefix *outer, const char *action)
 {
-	const struct prefix network = network_of(*outer);
+	const struct prefix network = prefix_network(*outer);
 	char text[PREFIX_STRLEN];
 
 	fprintf(out, "\tacl vipd_outer src %s\n", prefix_format(&network, text));

@@ -241,7 +241,6 @@ const struct problem_kind kinds_of_link[] = {
 	{"public-ipv6", "link", SEVERITY_NOTE, PROBLEM_NO_EVENT, find_public_ipv6,
 		"clients come to a public IPv6 address",
 		"set node_address6 in vipd.conf: to a private address, or to this one if its path "
-		"is "
-		"safe"},
+		"is safe"},
 	{0},
 };

@@ -95,8 +95,7 @@ static char *network_text(struct prefix p)
 {
 	char text[IP_ADDR_STRLEN];
 
-	for (unsigned int bit = p.length; bit < 32; bit++)
-		p.address.bytes[bit / 8] &= (uint8_t) ~(0x80 >> bit % 8);
+	p = prefix_network(p);
 	return xasprintf("%s/%u", ip_addr_format(&p.address, text), p.length);
 }
 
