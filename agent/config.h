@@ -128,6 +128,7 @@ struct config {
 	/* where it is asked; family AF_UNSPEC: nowhere but at the socket */
 	struct endpoint http_listen;
 	struct endpoints dns_listen; /* port 0: 53 */
+	bool dns_catch;              /* the kernel hands vipd the look-ups of its names */
 	bool resolved;               /* tell systemd-resolved to ask there */
 	uint64_t metrics_max;        /* VIPs and backends together */
 	/* files */

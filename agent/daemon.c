@@ -5,8 +5,10 @@
  */
 #include "agent/daemon.h"
 
+#include <arpa/nameser.h>
 #include <errno.h>
 #include <signal.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <systemd/sd-daemon.h>
 #include <time.h>
@@ -17,16 +19,20 @@
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
 #include "agent/base/version.h"
+#include "agent/dns/catcher.h"
 #include "agent/dns/startup.h"
 #include "agent/ingress/pool/pools.h"
 #include "agent/inspect/left_out_routers.h"
 #include "agent/cluster/clocks.h"
+#include "agent/inspect/usage.h"
 #include "agent/inspect/history/timeline.h"
 #include "agent/inspect/history/watch.h"
+#include "agent/inspect/missed.h"
 #include "agent/inspect/problems/survey.h"
 #include "agent/inspect/problems/teller.h"
 #include "agent/inspect/sites/sites.h"
 #include "agent/inspect/views/views.h"
+#include "agent/kernel/stopped.h"
 #include "agent/kernel/wanted.h"
 
 /* Another node may have an older table than this one for so long: it goes back from polling to a
@@ -181,10 +187,33 @@ static void take_in_dns(void *self, const struct table_change *change)
 {
 	struct daemon *d = self;
 
+	dns_set_table(d->dns, change->table);
 	if (vip_table_diff_is_empty(change->diff) && change->before)
 		return;
 	tell_dns_kernel(d); /* first, or names would briefly get NXDOMAIN after a restart */
 	tell_dns_names(d, change->table, change->diff);
+}
+
+/* Tells the ruleset which look-ups to catch, and notes whether it does. */
+static void catch_look_ups(struct daemon *d)
+{
+	struct ruleset *ruleset = d->forwarding.ruleset;
+	struct look_ups wanted;
+	size_t n;
+	AUTO_FREE struct dns_listener_view *views = dns_listeners(d->dns, &n);
+
+	d->not_caught = catcher_choose(d->config, &wanted);
+	if (!d->not_caught && d->catch_error) {
+		d->not_caught = "vipd cannot read netfilter's queue";
+		wanted.n_zones = 0;
+	}
+	for (size_t i = 0; i < MIN(n, LOOK_UPS_DIRECT_MAX); i++)
+		if (!views[i].error && views[i].endpoint.port == NS_DEFAULTPORT)
+			wanted.direct[i] = views[i].endpoint.address;
+	if (ruleset)
+		ruleset_set_look_ups(ruleset, &wanted);
+	d->not_caught = d->not_caught ?: ruleset_why_no_look_ups(ruleset);
+	dns_set_caught(d->dns, !d->not_caught);
 }
 
 static void reload_dns(void *self)
@@ -192,6 +221,7 @@ static void reload_dns(void *self)
 	struct daemon *d = self;
 
 	dns_listen(d->dns, &d->config->dns_listen);
+	catch_look_ups(d);
 }
 
 /* Calls `f` for each consumer, in the order in which they take a table. */
@@ -207,6 +237,7 @@ static void each_consumer(
 		{"primaries", take_in_primaries, NULL, d->primaries},
 		{"kernel", forwarding_take, forwarding_reload, &d->forwarding},
 		{"dns", take_in_dns, reload_dns, d},
+		{"gone names", missed_take, NULL, d->missed},
 		{"ingress", balancer_take, NULL, d->balancer},
 		{"holds", expiry_take, NULL, d->holds},
 	};
@@ -238,6 +269,7 @@ static void on_preview(void *userdata, const struct vip_table *table)
 {
 	struct daemon *d = userdata;
 
+	dns_set_table(d->dns, table);
 	if (reconcile_have(d->forwarding.reconcile)->n_routes)
 		tell_dns_names(d, table, NULL);
 }
@@ -357,6 +389,7 @@ static void on_rules_checked(void *userdata, uint64_t n_repairs)
 	struct daemon *d = userdata;
 
 	watch_rules(d->watch, n_repairs);
+	catch_look_ups(d);
 }
 
 /* The same tasks can make another table now. */
@@ -450,6 +483,7 @@ static int on_audit(sd_event_source *s, uint64_t usec, void *userdata)
 	left_out_tell(d); /* it may be the publisher since, or no longer */
 	heap_trim();
 	forwarding_audit(&d->forwarding);
+	catch_look_ups(d); /* also while it is flushed */
 	sd_event_source_set_time_relative(s, d->config->audit_interval / NSEC_PER_USEC);
 	return sd_event_source_set_enabled(s, SD_EVENT_ONESHOT);
 }
@@ -568,14 +602,19 @@ static void open_cluster(struct daemon *d, sd_event *loop)
 		loop, d->config->state_dir, d->cluster, d->facts, &d->node, d->checker);
 }
 
-static void renew_sessions(void *sessions)
+static nsec_t renew_sessions(void *d)
 {
-	sessions_renew(sessions);
+	return sessions_renew(((struct daemon *)d)->sessions);
 }
 
-static uint32_t take_sessions(void *sessions, const struct ip_addr *address, uint16_t port)
+static bool pools_are_in_step(void *d)
 {
-	return sessions_take(sessions, address, port);
+	return balancer_is_in_step(((struct daemon *)d)->balancer);
+}
+
+static uint32_t take_sessions(void *d, const struct ip_addr *address, uint16_t port)
+{
+	return sessions_take(((struct daemon *)d)->sessions, address, port);
 }
 
 static void open_remaining(struct daemon *d, sd_event *loop)
@@ -584,7 +623,8 @@ static void open_remaining(struct daemon *d, sd_event *loop)
 
 	d->sessions = sessions_new(master);
 	d->remaining = remaining_new(loop, d->facts, &d->forwarding,
-		(struct direct_connections){renew_sessions, take_sessions, d->sessions});
+		maintainer_maintenance(d->maintainer),
+		(struct direct_connections){renew_sessions, pools_are_in_step, take_sessions, d});
 }
 
 static int open_kernel(struct daemon *d, sd_event *loop)
@@ -600,18 +640,29 @@ static int open_kernel(struct daemon *d, sd_event *loop)
 
 	d->survey = survey_new(d, (struct survey_handler){0});
 	d->meter = meter_new(d->forwarding.auditor, d->config->device);
+	d->usage = usage_new(d);
 	open_remaining(d, loop);
 	return r;
 }
 
 static int open_dns(struct daemon *d)
 {
-	int r = dns_new(d->config->services_zone, &d->dns);
+	const struct config *c = d->config;
+	int r = dns_new(c->services_zone, &d->dns);
 
-	if (r < 0)
+	if (r < 0) {
 		log_error("dns: %s", strerror(-r));
-	else
-		dns_listen(d->dns, &d->config->dns_listen);
+		return r;
+	}
+	d->missed = missed_new(d);
+	/* A reload can change the other conditions of catcher_choose(). */
+	if (c->dns_catch && c->rules && !c->observe)
+		d->catch_error = dns_catch(d->dns);
+	if (d->catch_error)
+		log_warning("dns: cannot read netfilter's queue %d: %s; names resolve only by a "
+			    "resolver that asks vipd",
+			LOOK_UPS_QUEUE, strerror(-d->catch_error));
+	dns_listen(d->dns, &c->dns_listen);
 	return r;
 }
 
@@ -744,13 +795,17 @@ static int start(struct life *l)
 		return r;
 	events = xasprintf("%s/events", d->config->state_dir);
 	watch_keep(d->watch, l->loop, events);
+	forwarding_open(&d->forwarding);
+	if (!d->forwarding.ruleset)
+		ruleset_hold_look_ups(&(struct look_ups){0});
+	catch_look_ups(d);
 	forwarding_start(&d->forwarding);
 	close_pools(d);
 	close_ports(d);
 	facts_listen(d->facts, on_document, d);
 	d->resolved = resolved_new(l->loop, d->config, &d->node);
 	d->dcos_names = dcos_names_new(l->loop);
-	d->name_check = name_check_new(l->loop, d->config, d->dns, d->resolved);
+	d->name_check = name_check_new(l->loop, d->config, &d->node, d->dns, d->resolved);
 	open_http(d, l->loop);
 	clocks_init(&l->clocks, l->loop, d->cluster, d->facts);
 	d->timeline = timeline_new(d);
@@ -803,10 +858,16 @@ static void stop(struct life *l)
 {
 	struct daemon *d = &l->d;
 
+	keeper_stop(d->primaries);
 	kept_end();
+	ruleset_leave_look_ups(d->forwarding.ruleset);
+	if (d->intake.locals)
+		stopped_leave_rules(d->forwarding.ruleset, &d->node, d->intake.table,
+			locals_ports(d->intake.locals));
 	teller_free(d->teller);
 	d->timeline = timeline_free(d->timeline);
 	clocks_done(&l->clocks);
+	usage_free(d->usage);
 	d->control = control_free(d->control);
 	d->http = control_free(d->http);
 	maintainer_free(d->maintainer); /* looks at the table in force once more */
@@ -826,6 +887,7 @@ static void stop(struct life *l)
 	dcos_names_free(d->dcos_names);
 	name_check_free(d->name_check);
 	resolved_free(d->resolved);
+	missed_free(d->missed);
 	dns_free(d->dns);
 	wanted_unref(d->dns_wanted);
 	remaining_free(d->remaining);

@@ -2,6 +2,7 @@
 /* The program: command line and exit status. The daemon itself is daemon.c. */
 #include <curl/curl.h>
 #include <errno.h>
+#include <net/if.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -10,6 +11,7 @@
 #include "agent/base/log.h"
 #include "agent/base/version.h"
 #include "agent/daemon.h"
+#include "agent/dns/catcher.h"
 #include "agent/dns/dns.h"
 #include "agent/kernel/forwarding.h"
 #include "agent/sources/services/files.h"
@@ -272,7 +274,11 @@ static int flush(const struct config *config)
 static int bar_vips(const struct config *config)
 {
 	int r = config->observe ? 0 : former_bar_all(config->state_dir);
+	struct look_ups look_ups;
 
+	/* An upgrade runs this again. vipd's link shows that, and the running vipd may not read the queue. */
+	if (!if_nametoindex(config->device) && !catcher_choose(config, &look_ups))
+		ruleset_hold_look_ups(&look_ups);
 	if (r < 0)
 		log_error("cannot make the known VIPs unreachable: %s; until vipd runs, their "
 			  "packets go to the default gateway",

@@ -2,12 +2,27 @@
 #include "bridges.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <glob.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <string.h>
 
 #define SETTINGS "/proc/sys/net/ipv4/conf/"
+
+const char bridges_of_guests[][BRIDGE_NAME_SIZE] = {"docker*", "br-????????????", "podman*", "cni*",
+	"nomad", "virbr*", "lxcbr*", "lxdbr*", "incusbr*", ""};
+
+bool bridges_is_of_guests(const char *name)
+{
+	/* Docker names a bridge by its network's id. */
+	if (strncmp(name, "br-", 3) == 0 && name[3 + strspn(name + 3, "0123456789abcdef")])
+		return false;
+	for (size_t i = 0; *bridges_of_guests[i]; i++)
+		if (fnmatch(bridges_of_guests[i], name, 0) == 0)
+			return true;
+	return false;
+}
 
 static void insert(struct bridges *b, const struct bridge *bridge)
 {
@@ -62,6 +77,23 @@ void bridges_add_podman(struct bridges *b)
 			bridges_add(b, name, strcspn(name, "/"));
 	}
 	globfree(&found);
+}
+
+bool bridges_find_guests(struct bridges *lookalikes)
+{
+	glob_t found = {0};
+	bool any = glob(SETTINGS "*", GLOB_NOSORT, NULL, &found) != 0;
+
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		const char *name = found.gl_pathv[i] + strlen(SETTINGS);
+
+		if (bridges_is_of_guests(name))
+			any = true;
+		else if (fnmatch("br-*", name, 0) == 0)
+			bridges_add(lookalikes, name, strlen(name));
+	}
+	globfree(&found);
+	return any;
 }
 
 /* A look-up that fails for lack of descriptors or memory must not open a network, so only ENODEV counts. */

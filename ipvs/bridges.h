@@ -24,10 +24,16 @@ struct bridges {
 	} list[BRIDGES_MAX];
 };
 
+/* The usual names of the bridges for a host's own containers or virtual machines, as patterns. The last is empty. */
+extern const char bridges_of_guests[][BRIDGE_NAME_SIZE];
+bool bridges_is_of_guests(const char *name);
+
 /* Adds the interface whose name is in the first `length` bytes, or ends before them, if it exists. */
 void bridges_add(struct bridges *b, const char *name, size_t length);
 /* Adds those of Podman's bridges that do not forward. Podman has no firewall rules for an internal network. */
 void bridges_add_podman(struct bridges *b);
+/* Returns whether there is a bridge of guests. Adds the interfaces whose names only begin like one, such as br-ex. */
+bool bridges_find_guests(struct bridges *lookalikes);
 /* Adds the bridges of `more`, and then removes all that no longer exist. `more` may be NULL. */
 void bridges_update(struct bridges *b, const struct bridges *more);
 bool bridges_equal(const struct bridges *a, const struct bridges *b);

@@ -40,29 +40,30 @@ static int on_link(const struct nlmsghdr *h, void *userdata)
 	return MNL_CB_OK;
 }
 
-static int dump(int fd)
+/* Dumps the messages of `type` for all address families. `header` is the size of their fixed part. */
+static int dump(int fd, uint16_t type, size_t header, mnl_cb_t take, unsigned int *result)
 {
 	_Alignas(struct nlmsghdr) char buf[DUMP_SIZE];
 	struct nlmsghdr *h = mnl_nlmsg_put_header(buf);
-	unsigned int families = 0;
 	int r;
 
-	h->nlmsg_type = RTM_GETNETCONF;
+	h->nlmsg_type = type;
 	h->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-	/* The header stays zero, and the family AF_UNSPEC asks for all address families. */
-	mnl_nlmsg_put_extra_header(h, sizeof(struct netconfmsg));
+	mnl_nlmsg_put_extra_header(h, header);
 	if (send(fd, h, h->nlmsg_len, 0) < 0)
 		return -errno;
 	do {
 		ssize_t n = recv(fd, buf, sizeof(buf), 0);
 
-		r = n < 0 ? MNL_CB_ERROR : mnl_cb_run(buf, (size_t)n, 0, 0, on_link, &families);
+		r = n < 0 ? MNL_CB_ERROR : mnl_cb_run(buf, (size_t)n, 0, 0, take, result);
 	} while (r == MNL_CB_OK);
-	return r < 0 ? -errno : (int)families;
+	return r < 0 ? -errno : 0;
 }
 
-int netconf_forwarding(void)
+/* Returns the number that `take` has made from a whole dump, or a negative errno. */
+static int ask(uint16_t type, size_t header, mnl_cb_t take)
 {
+	unsigned int result = 0;
 	int r = -EINTR;
 
 	for (int i = 0; i < DUMP_TRIES && r == -EINTR; i++) {
@@ -70,10 +71,35 @@ int netconf_forwarding(void)
 
 		if (fd < 0)
 			return -errno;
-		r = dump(fd);
+		result = 0;
+		r = dump(fd, type, header, take, &result);
 		close(fd);
 	}
-	return r;
+	return r < 0 ? r : (int)result;
+}
+
+int netconf_forwarding(void)
+{
+	return ask(RTM_GETNETCONF, sizeof(struct netconfmsg), on_link);
+}
+
+static int on_port(const struct nlmsghdr *h, void *userdata)
+{
+	const struct ifinfomsg *m = mnl_nlmsg_get_payload(h);
+	unsigned int *last = userdata;
+	const struct nlattr *a;
+
+	mnl_attr_for_each(a, h, sizeof(*m))
+	{
+		if (mnl_attr_get_type(a) == IFLA_MASTER && (unsigned int)m->ifi_index > *last)
+			*last = (unsigned int)m->ifi_index;
+	}
+	return MNL_CB_OK;
+}
+
+int netconf_last_port(void)
+{
+	return ask(RTM_GETLINK, sizeof(struct ifinfomsg), on_port);
 }
 
 int netconf_subscribe(int protocol, uint32_t groups)

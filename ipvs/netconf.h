@@ -15,6 +15,8 @@ static inline unsigned int netconf_bit(uint8_t family)
 /* Returns the NETCONF_* bits of the families for which forwarding is on, globally or on any interface; or a negative
  * errno. */
 int netconf_forwarding(void);
+/* Returns the highest index of an interface that belongs to a bridge or bond, 0 if there is none, or a negative errno. */
+int netconf_last_port(void);
 /* Returns a descriptor that becomes readable when the forwarding settings may have changed, or an interface has come
  * or gone; or a negative errno. */
 int netconf_watch(void);

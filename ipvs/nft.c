@@ -21,7 +21,6 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/xt_CT.h>
 #include <stdlib.h>
-#include <sys/utsname.h>
 
 /* The most netlink messages in one nftables transaction. */
 #define MESSAGES_MAX 4096
@@ -121,7 +120,7 @@ static int commit(struct nft *n, struct nft_writer *w)
  * Replaces a table with these rules and set elements, in one transaction. If `rules` is NULL, only removes the table.
  */
 static int replace(struct nft *n, uint8_t family, const char *table, const struct nft_rules *rules,
-	const struct nft_elements *e)
+	const struct nft_elements *e, const struct look_ups *look_ups)
 {
 	struct nft_writer w = begin(n, family, table);
 
@@ -130,6 +129,8 @@ static int replace(struct nft *n, uint8_t family, const char *table, const struc
 		nft_put_table(&w, rules);
 		nft_put_addresses(&w, true, e->vips, e->n_vips);
 	}
+	if (look_ups)
+		look_ups_put(&w, look_ups);
 	if (rules &&
 		(strcmp(table, NFT_TABLE) == 0 ? nft_rules_have_backends(rules) : rules->reroute))
 		nft_put_backends(&w, false, e->backends, e->n_backends);
@@ -141,26 +142,35 @@ static int release(struct nft *n, uint8_t family)
 	bool is_held = n->held & netconf_bit(family);
 
 	n->held &= ~netconf_bit(family);
-	return is_held ? replace(n, family, NFT_TABLE_HELD, NULL, NULL) : 0;
+	return is_held ? replace(n, family, NFT_TABLE_HELD, NULL, NULL, NULL) : 0;
 }
 
 /*
  * A failure to write NFT_TABLE_HELD is no error. That table is only a copy of the NAT chains that other programs cannot
  * flush, and kernels before 5.12 refuse it.
  */
-int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements)
+int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements,
+	const struct look_ups *look_ups)
 {
-	int r = replace(n, rules->family, NFT_TABLE, rules, elements);
+	int r = replace(n, rules->family, NFT_TABLE, rules, elements, look_ups);
 
 	if (r < 0)
 		return r;
 	n->held_backends &= ~netconf_bit(rules->family);
 	if ((!nft_rules_have_nat(rules) && !rules->reroute) ||
-		replace(n, rules->family, NFT_TABLE_HELD, rules, elements) < 0)
+		replace(n, rules->family, NFT_TABLE_HELD, rules, elements, NULL) < 0)
 		return release(n, rules->family);
 	n->held |= netconf_bit(rules->family);
 	n->held_backends |= rules->reroute ? netconf_bit(rules->family) : 0;
 	return 0;
+}
+
+int nft_write_look_ups(struct nft *n, uint8_t family, const struct look_ups *look_ups)
+{
+	struct nft_writer w = begin(n, family, NFT_TABLE);
+
+	look_ups_put_anew(&w, look_ups);
+	return commit(n, &w);
 }
 
 int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vips, size_t n_vips)
@@ -194,12 +204,35 @@ int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports
 	return commit(n, &w);
 }
 
+static bool has_family(const struct nft_elements *e, uint8_t family)
+{
+	for (size_t i = 0; i < e->n_backends; i++)
+		if (e->backends[i].address.family == family)
+			return true;
+	return false;
+}
+
+int nft_write_stopped(struct nft *n, const struct nft_stopped *stopped)
+{
+	static const uint8_t families[] = {NFPROTO_BRIDGE, NFPROTO_IPV4, NFPROTO_IPV6};
+	struct nft_writer w = begin(n, NFPROTO_UNSPEC, NFT_TABLE_STOPPED);
+
+	for (size_t i = 0; i < sizeof(families); i++) {
+		w.family = families[i];
+		nft_put_removal(&w);
+		if (stopped &&
+			(w.family == NFPROTO_BRIDGE || has_family(&stopped->known, w.family)))
+			nft_put_stopped(&w, stopped);
+	}
+	return commit(n, &w);
+}
+
 int nft_remove(struct nft *n, uint8_t family)
 {
 	int r = release(n, family);
 
-	r = r < 0 ? r : replace(n, family, NFT_TABLE_PORTS, NULL, NULL);
-	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL);
+	r = r < 0 ? r : replace(n, family, NFT_TABLE_PORTS, NULL, NULL, NULL);
+	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL, NULL);
 }
 
 /* --- counters -------------------------------------------------------------- */
@@ -262,7 +295,7 @@ uint64_t nft_count_blocked(struct nft *n, uint8_t family)
 static bool is_own_table(const char *name)
 {
 	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_HELD) == 0 ||
-	       strcmp(name, NFT_TABLE_PORTS) == 0;
+	       strcmp(name, NFT_TABLE_PORTS) == 0 || strcmp(name, NFT_TABLE_STOPPED) == 0;
 }
 
 struct survey {
@@ -316,6 +349,8 @@ static bool needs_inspection(struct survey *s, const struct nftnl_chain *c)
 		s->found.protects |= strcmp(name_of(c), NFT_CHAIN_PROTECT) == 0;
 		s->found.corrects |= strcmp(name_of(c), NFT_CHAIN_CORRECT) == 0;
 		s->found.hides_own |= strcmp(name_of(c), NFT_CHAIN_HIDE_INPUT) == 0;
+		s->found.stopped |= strcmp(table_of(c), NFT_TABLE) == 0 &&
+				    strcmp(name_of(c), NFT_CHAIN_STOPPED) == 0;
 		s->found.answers |= strcmp(name_of(c), NFT_CHAIN_ANSWERS) == 0;
 		return false;
 	}
@@ -619,13 +654,6 @@ void nft_take_news(struct nft *n, struct nft_news *news)
 
 /* --- opening and closing --------------------------------------------------- */
 
-static bool kernel_is_too_old(void)
-{
-	struct utsname u;
-
-	return uname(&u) == 0 && strverscmp(u.release, "4.18") < 0;
-}
-
 static int connect_socket(struct mnl_socket **s, unsigned int groups)
 {
 	*s = mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
@@ -662,7 +690,7 @@ int nft_open(struct nft **ret)
 
 	if (!n)
 		return -ENOMEM;
-	r = kernel_is_too_old() ? -EPROTONOSUPPORT : connect_socket(&n->socket, 0);
+	r = nft_kernel_is_before("4.18") ? -EPROTONOSUPPORT : connect_socket(&n->socket, 0);
 	if (r == 0)
 		r = batch_init(&n->batch, mnl_socket_get_fd(n->socket), MESSAGES_MAX);
 	if (r == 0)

@@ -5,6 +5,7 @@
  * transaction for each table, so there is no moment without rules. No rule is read back: whoever has heard that a
  * table was touched writes it again.
  */
+#include "look_ups.h"
 #include "nft_rules.h"
 
 struct nft;
@@ -16,10 +17,13 @@ int nft_open(struct nft **ret);
  * returns NULL. */
 struct nft *nft_free(struct nft *n);
 
-/* The next five functions return 0 or a negative errno. Each works on one family, and skips addresses of the other. */
+/* The next six functions return 0 or a negative errno. Each works on one family, and skips addresses of the other. */
 
 /* Replaces the tables of one family. */
-int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements);
+int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements,
+	const struct look_ups *look_ups);
+/* Replaces only the chains of look_ups.h. It makes the table if that is missing, unless there are no zones. */
+int nft_write_look_ups(struct nft *n, uint8_t family, const struct look_ups *look_ups);
 /* Adds addresses to the tables that nft_write() has made, or deletes some that they have. */
 int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vips, size_t n_vips);
 /* Adds backends to the set `backends`, which vipd's table must have. With `replace`, it empties the set first. */
@@ -28,6 +32,9 @@ int nft_add_backends(
 /* Writes NFT_TABLE_PORTS, which nft_write() leaves alone. */
 int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports);
 int nft_remove(struct nft *n, uint8_t family);
+
+/* Replaces the tables NFT_TABLE_STOPPED, or removes them if `stopped` is NULL. Returns 0 or a negative errno. */
+int nft_write_stopped(struct nft *n, const struct nft_stopped *stopped);
 
 /* Returns how many first packets from containers to VIPs the host's firewall has dropped since nft_write(); it may count too few. */
 uint64_t nft_count_blocked(struct nft *n, uint8_t family);
@@ -38,6 +45,7 @@ struct nft_survey {
 	bool answers;      /* vipd's table has the chain NFT_CHAIN_ANSWERS. */
 	bool corrects;     /* vipd's table has the chain NFT_CHAIN_CORRECT. */
 	bool hides_own;    /* vipd's table has the chain NFT_CHAIN_HIDE_INPUT. */
+	bool stopped;      /* vipd's table has the chain NFT_CHAIN_STOPPED. */
 	bool foreign_dnat; /* Another table has rules in a chain that can translate destinations. */
 	bool notrack;      /* Another table can keep the host's own packets from being tracked. */
 	bool old_rules;    /* nftables has rules that a vipd has made through iptables (rules.h). */

@@ -29,37 +29,24 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
-/*
- * The send buffer of a raw socket, in bytes. It is large because packets for a dead host stay in it while they wait for
- * an ARP reply, up to 208 kB for each host.
- */
-#define SEND_BUFFER (32 << 20)
+#include "packet.h"
+
 /* A conntrack entry that track() creates expires after this many seconds, unless a packet uses it. */
 #define ENTRY_TIMEOUT 2
 /* The size of the buffer for a conntrack request, in bytes. The request for an IPv6 entry has 208. */
 #define ENTRY_MAX 256
 /* The size of the buffer for a netlink reply, in bytes. The reply about a conntrack entry has about 300. */
 #define ANSWER_MAX 4096
-#define HOP_LIMIT 64
 /* Seconds for which IPVS and connection tracking keep a half-closed connection. */
 #define CLOSE_WAIT_TIMEOUT 60
 
-static int open_raw(int family)
-{
-	const int size = SEND_BUFFER;
-	int fd = socket(family, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_RAW);
-
-	if (fd >= 0)
-		(void)setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof(size));
-	return fd;
-}
-
 int tickle_open(struct tickle *t, bool tracked)
 {
-	*t = (struct tickle){.raw4 = open_raw(AF_INET), .raw6 = -1, .conntrack = -1, .diag = -1};
+	*t = (struct tickle){
+		.raw4 = packet_socket(AF_INET), .raw6 = -1, .conntrack = -1, .diag = -1};
 	if (t->raw4 < 0)
 		return -errno;
-	t->raw6 = open_raw(AF_INET6);
+	t->raw6 = packet_socket(AF_INET6);
 	t->diag = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
 	if (tracked)
 		t->conntrack = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
@@ -83,58 +70,11 @@ void tickle_close(struct tickle *t)
 
 /* --- packets ---------------------------------------------------------------- */
 
-static uint32_t sum_words(const void *words, size_t n_bytes)
-{
-	const uint8_t *b = words;
-	uint32_t sum = 0;
-
-	for (size_t i = 0; i < n_bytes; i += 2)
-		sum += (uint32_t)(b[i] << 8 | b[i + 1]);
-	return sum;
-}
-
-/* Returns the TCP checksum (RFC 9293, 3.1). The same code serves IPv4, because the unused address bytes are zero. */
-static uint16_t checksum(const struct ip_addr *a, const struct ip_addr *b, const struct tcphdr *tcp)
-{
-	uint32_t sum = sum_words(a->bytes, sizeof(a->bytes)) +
-		       sum_words(b->bytes, sizeof(b->bytes)) + IPPROTO_TCP +
-		       (uint32_t)sizeof(*tcp) + sum_words(tcp, sizeof(*tcp));
-
-	while (sum >> 16)
-		sum = (sum & 0xffff) + (sum >> 16);
-	return htons((uint16_t)~sum);
-}
-
-static size_t put_ip_header(
-	const struct ip_addr *from, const struct ip_addr *to, uint16_t n_payload, uint8_t *packet)
-{
-	struct ip6_hdr v6 = {0};
-	struct iphdr v4 = {.version = IPVERSION,
-		.ihl = sizeof(v4) / 4,
-		.tot_len = htons((uint16_t)(sizeof(v4) + n_payload)),
-		.ttl = HOP_LIMIT,
-		.protocol = IPPROTO_TCP};
-
-	if (to->family == AF_INET) {
-		memcpy(&v4.saddr, from->bytes, sizeof(v4.saddr));
-		memcpy(&v4.daddr, to->bytes, sizeof(v4.daddr));
-		memcpy(packet, &v4, sizeof(v4));
-		return sizeof(v4);
-	}
-	v6.ip6_flow = htonl(6U << 28); /* The top four bits are the IP version. */
-	v6.ip6_plen = htons(n_payload);
-	v6.ip6_nxt = IPPROTO_TCP;
-	v6.ip6_hlim = HOP_LIMIT;
-	memcpy(&v6.ip6_src, from->bytes, sizeof(v6.ip6_src));
-	memcpy(&v6.ip6_dst, to->bytes, sizeof(v6.ip6_dst));
-	memcpy(packet, &v6, sizeof(v6));
-	return sizeof(v6);
-}
-
 size_t tickle_packet(const struct tcp_end *from, const struct tcp_end *to, uint8_t flags,
 	uint32_t number, uint8_t packet[static TICKLE_MAX])
 {
-	size_t n = put_ip_header(&from->address, &to->address, sizeof(struct tcphdr), packet);
+	size_t n = packet_put_header(
+		&from->address, &to->address, IPPROTO_TCP, sizeof(struct tcphdr), packet);
 	struct tcphdr tcp = {.th_sport = htons(from->port),
 		.th_dport = htons(to->port),
 		.th_seq = htonl(number),
@@ -143,7 +83,7 @@ size_t tickle_packet(const struct tcp_end *from, const struct tcp_end *to, uint8
 		.th_flags = flags,
 		.th_win = UINT16_MAX};
 
-	tcp.th_sum = checksum(&from->address, &to->address, &tcp);
+	tcp.th_sum = packet_checksum(&from->address, &to->address, IPPROTO_TCP, &tcp, sizeof(tcp));
 	memcpy(packet + n, &tcp, sizeof(tcp));
 	return n + sizeof(tcp);
 }
@@ -151,17 +91,8 @@ size_t tickle_packet(const struct tcp_end *from, const struct tcp_end *to, uint8
 static int send_bytes(
 	const struct tickle *t, const struct tcp_end *to, const uint8_t *packet, size_t n)
 {
-	struct sockaddr_in v4 = {.sin_family = AF_INET};
-	struct sockaddr_in6 v6 = {.sin6_family = AF_INET6};
-	ssize_t sent;
-
-	memcpy(&v4.sin_addr, to->address.bytes, sizeof(v4.sin_addr));
-	memcpy(&v6.sin6_addr, to->address.bytes, sizeof(v6.sin6_addr));
-	if (to->address.family == AF_INET)
-		sent = sendto(t->raw4, packet, n, 0, (struct sockaddr *)&v4, sizeof(v4));
-	else
-		sent = sendto(t->raw6, packet, n, 0, (struct sockaddr *)&v6, sizeof(v6));
-	return sent < 0 ? -errno : 0;
+	return packet_send(
+		to->address.family == AF_INET ? t->raw4 : t->raw6, &to->address, 0, packet, n);
 }
 
 static int send_packet(const struct tickle *t, const struct tcp_end *from, const struct tcp_end *to,
@@ -309,7 +240,8 @@ int tickle_keep(const struct tickle *t, const struct vip_connection *c)
 	struct nlmsghdr *m = put_request(bytes, IPCTNL_MSG_CT_NEW, &c->client, &c->vip);
 	uint8_t packet[TICKLE_MAX];
 	const uint16_t ports[] = {htons(c->client.port), htons(c->vip.port)};
-	size_t n = put_ip_header(&c->client.address, &c->vip.address, sizeof(ports), packet);
+	size_t n = packet_put_header(
+		&c->client.address, &c->vip.address, IPPROTO_TCP, sizeof(ports), packet);
 
 	mnl_attr_put_u32(m, CTA_TIMEOUT, htonl(CLOSE_WAIT_TIMEOUT));
 	if (t->conntrack >= 0)

@@ -21,7 +21,8 @@ dep_vipctl = declare_dependency(link_with: lib_vipctl,
   include_directories: root_inc)
 
 vipctl = executable('vipctl',
-  'vipctl/distance.c', 'vipctl/offer/drain.c', 'vipctl/offer/files.c', 'vipctl/offer/report.c',
+  'vipctl/drain_count.c', 'vipctl/vipctl_wait.c',
+  'vipctl/distance.c', 'vipctl/offer/crash.c', 'vipctl/offer/drain.c', 'vipctl/offer/files.c', 'vipctl/offer/report.c',
   'vipctl/vipctl.c', 'vipctl/vipctl_daemon.c', 'vipctl/vipctl_doctor.c', 'vipctl/vipctl_drain.c', 'vipctl/vipctl_events.c', 'vipctl/vipctl_forget.c', 'vipctl/vipctl_primary.c',
   'vipctl/vipctl_offer.c', 'vipctl/vipctl_overlay.c', 'vipctl/vipctl_pool.c', 'vipctl/vipctl_renew.c',
   'vipctl/vipctl_expose.c', 'vipctl/expose/arguments.c', 'vipctl/expose/list.c', 'vipctl/expose/plan.c', 'vipctl/expose/wait.c',
@@ -29,6 +30,7 @@ vipctl = executable('vipctl',
   'vipctl/expose/exposure.c', 'vipctl/expose/exposure_options.c', 'vipctl/pool_state.c', 'vipctl/trial_request.c', 'vipctl/drain_warnings.c',
   'vipctl/vipctl_goodbye.c', 'vipctl/vipctl_join.c', 'vipctl/vipctl_table.c', 'vipctl/vipctl_tasks.c',
   'vipctl/vipctl_top.c', 'vipctl/vipctl_watch.c', 'vipctl/vipctl_why.c',
+  'vipctl/vip_clients.c',
   'vipctl/why/identity.c', 'vipctl/why/visitor.c',
   'vipctl/why/name.c', 'vipctl/why/request.c', 'vipctl/why/show.c', 'vipctl/why/visit.c', version_commit, for_sanitizer,
   dependencies: [dep_vipctl, dep_service, dep_ingress, dep_crypt],
@@ -37,7 +39,6 @@ vipctl = executable('vipctl',
 install_data('vipctl/vipctl.bash', rename: 'vipctl',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 
-install_data('vipd-migrate', 'vipd-setup-dns', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
-install_data('dhcp-hook', install_dir: get_option('datadir') / 'vipd')
+install_data('vipd-migrate', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
 
-install_man('vipctl/vipctl.8', 'vipd-migrate.8', 'vipd-setup-dns.8', 'vipload/vipload.1')
+install_man('vipctl/vipctl.8', 'vipd-migrate.8', 'vipload/vipload.1')

@@ -9,8 +9,10 @@
 /* dcos-net answers names at the addresses of this link. */
 #define DCOS_DNS_LINK "spartan"
 
+/* DC/OS is installed here. Early in a boot, only that shows it. */
+#define DCOS_HOME "/opt/mesosphere"
 /* vipd-migrate and the manual steps keep dcos-l4lb out of the kernel with this file. */
-#define DCOS_OFF_SWITCH "/opt/mesosphere/etc/dcos-net.config.d/vipd.config"
+#define DCOS_OFF_SWITCH DCOS_HOME "/etc/dcos-net.config.d/vipd.config"
 
 #define DCOS_ACTIVE_FIX "vipd-migrate take (docs/start/migration.md)"
 #define DCOS_ADDRESS_FIX "vipd-migrate check names the cause, such as a second spelling of the name"

@@ -13,7 +13,7 @@
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 
-/* The overlay has four sockets, HTTP one, and DNS two for each address. As FileDescriptorStoreMax= of the unit. */
+/* The overlay has four sockets, HTTP one, and DNS one and two for each address. As FileDescriptorStoreMax= of the unit. */
 #define KEPT_MAX 64
 /* Old datagrams in a socket, which are dropped. */
 #define STALE_MAX 100000

@@ -32,7 +32,9 @@
 #include "agent/base/loop.h"
 #include "agent/base/sockaddr.h"
 #include "agent/base/strset.h"
+#include "agent/dns/catcher.h"
 #include "agent/dns/dns_stream.h"
+#include "agent/dns/gone_names.h"
 #include "agent/dns/inbox.h"
 
 #define DNS_PORT 53
@@ -109,8 +111,10 @@ struct dns {
 	pthread_rwlock_t lock;
 	struct ip_addr *reachable;
 	size_t n_reachable;
+	struct gone_names *gone;
 	struct dns_zone *zone;
 	const struct kernel_state *backends;
+	struct vip_table *table;
 	bool starting;
 	size_t n_deferred;
 	uint32_t seed;
@@ -118,6 +122,10 @@ struct dns {
 	size_t n_own_zone;
 	struct dns_stats stats;
 	struct listener *listeners;
+	struct catcher *catcher;
+	atomic_bool is_caught;
+	struct ip_addr *forwarders;
+	size_t n_forwarders;
 	sd_event_source *retry, *idle;
 	struct client *oldest, *newest; /* by their last query, so by deadline too */
 	struct batch batch;
@@ -130,17 +138,24 @@ static bool is_reachable(void *userdata, const struct ip_addr *address)
 	return addresses_have(d->reachable, d->n_reachable, address);
 }
 
+static void on_look_up(void *userdata, const uint8_t *key, size_t n_key)
+{
+	gone_names_look_up(dns_gone_names(userdata), key, n_key, now_ns);
+}
+
 static struct dns_source source_at(struct dns *d, const struct ip_addr *self)
 {
 	return (struct dns_source){
 		.zone = dns_get_zone(d),
 		.backends = d->backends,
+		.table = d->table,
 		.seed = d->seed,
 		.defers_denials = d->starting,
 		.own_zone = d->own_zone,
 		.n_own_zone = d->n_own_zone,
 		.self = *self,
 		.is_reachable = is_reachable,
+		.looked_up = on_look_up,
 		.userdata = d,
 	};
 }
@@ -259,6 +274,41 @@ static int on_datagrams(sd_event_source *s, int fd, uint32_t events, void *userd
 	if (n == BATCH) /* more may wait: this makes a new edge */
 		sd_event_source_set_io_events(s, EPOLLIN | EPOLLET);
 	return 0; /* an error of the socket is an earlier answer's: nothing is to be done */
+}
+
+static size_t answer_caught(void *userdata, const struct caught_query *q, bool may_defer,
+	uint8_t answer[static DNS_ANSWER_MAX])
+{
+	struct dns *d = userdata;
+	struct dns_source source = source_at(d, &q->server.address);
+
+	source.defers_denials &= may_defer;
+	source.is_caught = true;
+	source.lacks_tcp = !addresses_include(d->forwarders, d->n_forwarders, &q->server.address);
+	return dns_answer(&source, q->bytes, q->n, false, answer, DNS_ANSWER_MAX, &d->stats.udp);
+}
+
+int dns_catch(struct dns *d)
+{
+	return catcher_new(d->loop, answer_caught, d, &d->stats.n_unsent, &d->catcher);
+}
+
+void dns_set_caught(struct dns *d, bool is_caught)
+{
+	d->is_caught = is_caught;
+}
+
+bool dns_is_caught(const struct dns *d)
+{
+	return d->is_caught;
+}
+
+void dns_set_forwarders(struct dns *d, const struct ip_addr *list, size_t n)
+{
+	pthread_rwlock_wrlock(&d->lock);
+	d->forwarders = array_assign(d->forwarders, list, n, sizeof(*list));
+	d->n_forwarders = n;
+	pthread_rwlock_unlock(&d->lock);
 }
 
 /* --- TCP ------------------------------------------------------------------- */
@@ -511,6 +561,15 @@ static void listener_close(struct listener *l)
 	l->tcp = close_source(l->tcp);
 }
 
+/* dnsmasq binds port 53 of all addresses. It would not come back from a restart if vipd took its own meanwhile. */
+static bool is_ceded(const struct listener *l)
+{
+	static const struct ip_addr usual = {AF_INET, {127, 0, 0, 61}};
+
+	return l->dns->is_caught && l->error == EADDRINUSE && l->endpoint.port == DNS_PORT &&
+	       ip_addr_equal(&l->endpoint.address, &usual);
+}
+
 static void listener_open(struct listener *l)
 {
 	char buf[ENDPOINT_STRLEN];
@@ -526,8 +585,9 @@ static void listener_open(struct listener *l)
 	if (r < 0) {
 		listener_close(l);
 		if (l->error != -r)
-			log_warning("dns: %s: %s; trying again every %d s", buf, strerror(-r),
-				(int)(RETRY_INTERVAL / NSEC_PER_SEC));
+			log_warning("dns: %s: %s; trying again every %d s%s", buf, strerror(-r),
+				(int)(RETRY_INTERVAL / NSEC_PER_SEC),
+				l->dns->catcher ? ", unless caught look-ups make it needless" : "");
 		l->error = -r;
 		return;
 	}
@@ -541,12 +601,12 @@ static void listener_free(struct listener *l)
 	free(l);
 }
 
-static void open_listeners(struct dns *d)
+static void open_listeners(struct dns *d, bool is_retry)
 {
 	bool all = true;
 
 	for (struct listener *l = d->listeners; l; l = l->next) {
-		if (!l->udp)
+		if (!l->udp && !(is_retry && is_ceded(l)))
 			listener_open(l);
 		all = all && l->udp;
 	}
@@ -555,7 +615,7 @@ static void open_listeners(struct dns *d)
 
 static int on_retry(sd_event_source *s, uint64_t usec, void *userdata)
 {
-	open_listeners(userdata);
+	open_listeners(userdata, true);
 	return 0;
 }
 
@@ -584,9 +644,11 @@ static void set_listeners(struct dns *d, const struct endpoints *listen)
 
 	for (size_t i = 0; i < listen->n; i++) {
 		struct endpoint e = listen->list[i];
+		struct listener **end;
 
 		e.port = e.port ? e.port : DNS_PORT;
-		if (*find_listener(&d->listeners, &e))
+		end = find_listener(&d->listeners, &e);
+		if (*end)
 			continue; /* named twice */
 		at = find_listener(&before, &e);
 		if ((l = *at) != NULL) {
@@ -596,11 +658,11 @@ static void set_listeners(struct dns *d, const struct endpoints *listen)
 			l->dns = d;
 			l->endpoint = e;
 		}
-		l->next = d->listeners;
-		d->listeners = l;
+		l->next = NULL;
+		*end = l;
 	}
 	free_listeners(before); /* first: one of them may be in the way of a new one */
-	open_listeners(d);
+	open_listeners(d, false);
 }
 
 /* --- the thread ------------------------------------------------------------ */
@@ -613,6 +675,7 @@ static int on_wake(sd_event_source *s, int fd, uint32_t events, void *userdata)
 	(void)eventfd_read(fd, &value);
 	for (struct listener *l = d->listeners; l; l = l->next)
 		answer_deferred(l);
+	catcher_retry(d->catcher);
 	for (struct client *c = d->oldest; c; c = c->next)
 		if (c->stream.deferred) /* on_client() tries again */
 			sd_event_source_set_io_events(c->io, EPOLLOUT);
@@ -723,9 +786,24 @@ void dns_set_backends(struct dns *d, const struct kernel_state *wanted)
 	unlock_and_wake(d);
 }
 
+void dns_set_table(struct dns *d, const struct vip_table *table)
+{
+	struct vip_table *old = d->table;
+
+	pthread_rwlock_wrlock(&d->lock);
+	d->table = vip_table_share((struct vip_table *)table);
+	unlock_and_wake(d);
+	vip_table_free(old);
+}
+
 const struct dns_zone *dns_get_zone(const struct dns *d)
 {
 	return d->reachable ? d->zone : NULL;
+}
+
+struct gone_names *dns_gone_names(const struct dns *d)
+{
+	return d->gone;
 }
 
 struct dns_stats dns_stats(struct dns *d)
@@ -753,7 +831,7 @@ struct dns_listener_view *dns_listeners(struct dns *d, size_t *ret_n)
 	pthread_rwlock_wrlock(&d->lock);
 	for (const struct listener *l = d->listeners; l; l = l->next)
 		views[n++] = (struct dns_listener_view){
-			l->endpoint, l->error ? strerrordesc_np(l->error) : NULL};
+			l->endpoint, l->error ? strerrordesc_np(l->error) : NULL, is_ceded(l)};
 	pthread_rwlock_unlock(&d->lock);
 	return views;
 }
@@ -773,6 +851,7 @@ int dns_new(const char *zone, struct dns **ret)
 	d->lock = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
 	d->n_own_zone = dns_zone_name(zone, d->own_zone);
 	d->seed = strset_hash_here(zone, strlen(zone));
+	d->gone = gone_names_new();
 	batch_init(&d->batch);
 	d->retry = loop_timer(d->loop, on_retry, d);
 	d->idle = loop_timer(d->loop, on_idle, d);
@@ -830,6 +909,7 @@ struct dns *dns_free(struct dns *d)
 		return NULL;
 	stop_thread(d);
 	free_listeners(STEAL(d->listeners));
+	catcher_free(d->catcher);
 	if (d->oldest)
 		serve_last_clients(d);
 	while (d->oldest)
@@ -837,10 +917,13 @@ struct dns *dns_free(struct dns *d)
 	sd_event_source_disable_unref(d->retry);
 	sd_event_source_disable_unref(d->idle);
 	dns_zone_free(d->zone);
+	vip_table_free(d->table);
+	gone_names_free(d->gone);
 	sd_event_source_disable_unref(d->wake);
 	cleanup_close(&d->wake_fd);
 	pthread_barrier_destroy(&d->pause);
 	free(d->reachable);
+	free(d->forwarders);
 	sd_event_unref(d->loop);
 	free(d);
 	return NULL;

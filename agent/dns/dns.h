@@ -27,6 +27,8 @@ struct dns_stats {
 struct dns_listener_view {
 	struct endpoint endpoint;
 	const char *error; /* NULL: it is listened on. */
+	/* Another server, such as dnsmasq, has the default address, and the kernel catches vipd's names on their way there. */
+	bool is_ceded;
 };
 
 /* `zone` is that of services that nodes offer: "vip.internal". Listens nowhere yet. 0 or a negative errno. */
@@ -36,6 +38,13 @@ struct dns *dns_free(struct dns *d); /* takes NULL; returns NULL */
 /* Listens on these from now on, port 53 unless they have another; those that stay the same are not
  * touched. An address that cannot be listened on is no failure: it is logged, shown and tried again. */
 void dns_listen(struct dns *d, const struct endpoints *listen);
+/* Also answers the look-ups that the kernel catches (catcher.h). Call it before dns_listen(). 0 or a negative errno. */
+int dns_catch(struct dns *d);
+/* Says whether the rules that catch them are in force. */
+void dns_set_caught(struct dns *d, bool is_caught);
+bool dns_is_caught(const struct dns *d);
+/* Sets the name servers that pass vipd's zones on to it, by TCP too. Only their clients get truncated answers. */
+void dns_set_forwarders(struct dns *d, const struct ip_addr *list, size_t n);
 /* Until this is called, a query waits for its answer if that would be SERVFAIL or NXDOMAIN (startup.h). */
 void dns_set_started(struct dns *d);
 /* Answers with these names from now on. Before the first call nothing is known: SERVFAIL. */
@@ -46,11 +55,15 @@ void dns_set_reachable(struct dns *d, struct ip_addr *list, size_t n);
 /* SRV records list the destinations of this wanted state from now on. It must stay as it is until the next call has
  * returned. NULL: they are not known, SERVFAIL. */
 void dns_set_backends(struct dns *d, const struct kernel_state *wanted);
+/* The names for all instances list the backends of this table from now on. It takes a share of the table. */
+void dns_set_table(struct dns *d, const struct vip_table *table);
 
 /* Has systemd keep the sockets of another vipd for the next one. Versions before 0.4.0 do not see to that themselves. As
  * kept_add_from(). */
 int dns_keep_sockets_of(pid_t pid, const struct endpoints *listen);
 
+/* The server counts the look-ups of these names. The main loop says which they are. */
+struct gone_names *dns_gone_names(const struct dns *d);
 struct dns_stats dns_stats(struct dns *d);
 /* What is answered from. NULL: no table is known yet, or nothing is programmed. */
 const struct dns_zone *dns_get_zone(const struct dns *d);

@@ -16,6 +16,7 @@
 
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
+#include "agent/dns/dns_all.h"
 #include "agent/dns/dns_srv.h"
 #include "agent/table/names.h"
 
@@ -43,6 +44,7 @@
 #define FLAG_AA 0x0400
 #define FLAG_TC 0x0200
 #define FLAG_RD 0x0100
+#define FLAG_RA 0x0080
 #define OPCODE(flags) ((flags) >> 11 & 0xf)
 #define OPCODE_MASK 0x7800
 
@@ -56,10 +58,7 @@
 	{                                             \
 		(const uint8_t *)(text), sizeof(text) \
 	}
-static const struct {
-	const uint8_t *name;
-	size_t n;
-} zones[] = {
+const struct dns_task_zone dns_task_zones[DNS_N_TASK_ZONES] = {
 	ZONE("\4l4lb\10thisdcos\11directory"),
 	ZONE("\4dclb\10thisdcos\11directory"),
 	ZONE("\4l4lb\10thisdcos\6global"),
@@ -79,7 +78,7 @@ struct query {
 	uint8_t name[NAME_SIZE], lower[NAME_SIZE];
 	size_t n_name; /* with the root's label */
 	uint16_t type, class;
-	size_t srv_limit; /* bytes of an answer with SRV records */
+	size_t list_limit; /* bytes of an answer that lists backends */
 };
 
 /* What the question is about. */
@@ -87,6 +86,7 @@ struct target {
 	size_t n_relative; /* bytes of the name before the zone's own */
 	size_t n_key;      /* and of what stands for it in the dns_zone */
 	bool exists, is_apex;
+	bool is_all; /* It is the name for all instances of the VIPs in `srv`. */
 	struct ip_addr v4, v6; /* AF_UNSPEC: none */
 	struct dns_srv_search srv; /* without addresses: it is not the name of a VIP */
 };
@@ -208,8 +208,8 @@ static bool find_zone(const struct dns_source *source, const struct query *q, st
 {
 	for (size_t at = 0; at < q->n_name; at += 1U + q->lower[at]) {
 		t->n_relative = t->n_key = at;
-		for (size_t i = 0; i < ARRAY_SIZE(zones); i++)
-			if (is_at(q, at, zones[i].name, zones[i].n))
+		for (size_t i = 0; i < DNS_N_TASK_ZONES; i++)
+			if (is_at(q, at, dns_task_zones[i].name, dns_task_zones[i].n))
 				return true;
 		t->n_key = q->n_name - 1;
 		if (source->own_zone && is_at(q, at, source->own_zone, source->n_own_zone))
@@ -225,25 +225,46 @@ static void take_address(
 		*ret = *address;
 }
 
+/* `name` may be NULL. */
+static void take_name(const struct dns_source *source, const struct dns_name *name, struct target *t)
+{
+	struct ip_addr *addresses = t->srv.addresses;
+
+	if (!name)
+		return;
+	take_address(source, &name->v4, &addresses[0]);
+	take_address(source, &name->v6, &addresses[1]);
+	t->exists |= name->has_below || addresses[0].family || addresses[1].family;
+}
+
+/* A service may be called "web.all". It then has that name, even while it does not resolve. */
 static void find_vip(
 	const struct dns_source *source, const uint8_t *key, size_t n_key, struct target *t)
 {
 	const struct dns_name *name = dns_zone_find(source->zone, key, n_key);
+	size_t n_zone = t->n_key - t->n_relative, n;
+	uint8_t plain[NAME_SIZE];
 
-	if (!name)
+	if (source->looked_up)
+		source->looked_up(source->userdata, key, n_key);
+	take_name(source, name, t);
+	t->v4 = t->srv.addresses[0];
+	t->v6 = t->srv.addresses[1];
+	if ((name && (name->v4.family || name->v6.family)) || !source->table ||
+		!dns_all_parse(key, n_key, n_zone, plain, &n))
 		return;
-	take_address(source, &name->v4, &t->v4);
-	take_address(source, &name->v6, &t->v6);
-	t->exists = name->has_below || t->v4.family || t->v6.family;
-	t->srv.addresses[0] = t->v4;
-	t->srv.addresses[1] = t->v6;
+	if (source->looked_up)
+		source->looked_up(source->userdata, plain, n);
+	t->is_all = true;
+	t->exists |= n == n_zone; /* "all" itself has names below it */
+	take_name(source, dns_zone_find(source->zone, plain, n), t);
 }
 
 /* A name that begins with an underscore, as none of a VIP does. It has no address. */
 static void find_service(const struct dns_source *source, const struct query *q, struct target *t)
 {
 	size_t n_first = 1U + q->lower[0], n;
-	struct target vip = {0};
+	struct target vip = {.n_relative = t->n_relative, .n_key = t->n_key};
 	uint8_t key[NAME_SIZE];
 
 	if (dns_srv_protocol(q->lower)) { /* it may have names below it */
@@ -256,6 +277,7 @@ static void find_service(const struct dns_source *source, const struct query *q,
 		return;
 	find_vip(source, key, n, &vip);
 	t->srv = vip.srv;
+	t->is_all = vip.is_all && q->type == ns_t_srv;
 	t->exists = source->backends ? dns_srv_exists(source->backends, &t->srv) : vip.exists;
 }
 
@@ -446,7 +468,7 @@ static bool is_unknown(const struct dns_source *source, const struct query *q, s
 	if (!dns_zone_is_incomplete(source->zone, part))
 		return false;
 	find_target(source, q, &t);
-	return !t.exists || (q->type == ns_t_srv && dns_zone_lacks(source->zone, part));
+	return !t.exists || ((q->type == ns_t_srv || t.is_all) && dns_zone_lacks(source->zone, part));
 }
 
 /* What is to be said before any name is looked up. The RCODE; ns_r_noerror: go on. */
@@ -577,14 +599,29 @@ static unsigned int put_target_addresses(
 	return n;
 }
 
-/* How many SRV records fit, if each has the longest target that the name can have. */
+/* The family of the address records that are asked for; AF_UNSPEC for other types. */
+static uint8_t asked_family(const struct query *q)
+{
+	return q->type == ns_t_a ? AF_INET : q->type == ns_t_aaaa ? AF_INET6 : AF_UNSPEC;
+}
+
+static bool lists_backends(const struct query *q, const struct target *t)
+{
+	return q->type == ns_t_srv || (t->is_all && (asked_family(q) || q->type == ns_t_any));
+}
+
+/* How many records fit, if each SRV record has the longest target that the name can have. ANY gets one. */
 static size_t count_room(const struct writer *w, const struct query *q, const struct target *t)
 {
 	uint8_t target[DNS_SRV_TARGET_MAX];
 	const struct ip_addr longest = {.family = t->srv.addresses[1].family ? AF_INET6 : AF_INET};
-	size_t size = SRV_HEAD + dns_srv_target(&longest, target) + q->n_name - t->n_relative;
-	size_t n = (size_t)(w->end - w->at) / size;
+	size_t size = SRV_HEAD + dns_srv_target(&longest, target) + q->n_name - t->n_relative, n;
 
+	if (q->type == ns_t_any)
+		return 1;
+	if (asked_family(q))
+		size = 2 + NS_RRFIXEDSZ + ip_addr_len(asked_family(q));
+	n = (size_t)(w->end - w->at) / size;
 	return n < DNS_SRV_MAX ? n : DNS_SRV_MAX;
 }
 
@@ -595,23 +632,34 @@ static bool put_backends(struct writer *w, const struct dns_source *source, cons
 {
 	uint8_t *end = w->end, *mark = w->at;
 	uint16_t targets[DNS_SRV_MAX];
+	AUTO_FREE struct destination *instances = NULL;
+	bool is_srv = q->type == ns_t_srv;
 	struct dns_srv_set set;
 
-	if (q->srv_limit - opt_size(q, ERROR_NONE) < (size_t)(w->end - w->start))
-		w->end = w->start + q->srv_limit - opt_size(q, ERROR_NONE);
+	if (q->list_limit - opt_size(q, ERROR_NONE) < (size_t)(w->end - w->start))
+		w->end = w->start + q->list_limit - opt_size(q, ERROR_NONE);
 	t->srv.max = count_room(w, q, t);
 	t->srv.seed = source->seed;
-	dns_srv_find(source->backends, &t->srv, &set);
+	if (t->is_all)
+		instances = dns_all_find(source->table, &t->srv, asked_family(q), &set);
+	else
+		dns_srv_find(source->backends, &t->srv, &set);
 	for (size_t i = 0; i < set.n; i++) {
 		size_t k = (i + q->id) % set.n;
 
-		targets[k] = (uint16_t)(put_srv(w, q, t, set.list[k]) - w->start);
+		if (is_srv) {
+			targets[k] = (uint16_t)(put_srv(w, q, t, set.list[k]) - w->start);
+		} else {
+			put16(w, POINTER | NS_HFIXEDSZ);
+			put_address(w, &set.list[k]->address);
+		}
 	}
-	*ret_truncated = set.cut || w->full;
+	*ret_truncated = (set.cut && q->type != ns_t_any) || w->full;
 	if (w->full)
 		roll_back(w, mark);
 	else
-		set_counts(w, 1, (unsigned int)set.n, 0, put_target_addresses(w, &set, targets));
+		set_counts(w, 1, (unsigned int)set.n, 0,
+			is_srv ? put_target_addresses(w, &set, targets) : 0);
 	w->end = end;
 	return set.n > 0 || set.cut;
 }
@@ -624,7 +672,7 @@ static int put_sections(struct writer *w, const struct dns_source *source, const
 	bool answered;
 
 	find_target(source, q, t);
-	if (q->type == ns_t_srv && put_backends(w, source, q, t, ret_truncated))
+	if (lists_backends(q, t) && put_backends(w, source, q, t, ret_truncated))
 		return ns_r_noerror;
 	answered = put_answer(w, source, q, t);
 	if (!answered)
@@ -663,7 +711,9 @@ static int put_message(struct writer *w, const struct dns_source *source, const 
 		rcode = put_sections(w, source, q, &t, ret_truncated);
 		w->end += opt_size(q, error);
 	}
-	set_flags(w, q, flags | (*ret_truncated ? FLAG_TC : 0), rcode);
+	if (source->is_caught) /* some clients pass over a server that does not recurse */
+		flags |= FLAG_RA;
+	set_flags(w, q, flags | (*ret_truncated && !source->lacks_tcp ? FLAG_TC : 0), rcode);
 	if (q->edns)
 		put_opt(w, q, rcode, error);
 	return rcode;
@@ -712,9 +762,9 @@ size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t 
 		return 0;
 	}
 	w.end = answer + answer_limit(&q, stream, n_answer);
-	if (q.type == ns_t_srv)
-		q.srv_limit = stream || is_private(&source->client) ? DNS_STREAM_ANSWER_MAX
-								    : n_query + DNS_GROWTH_MAX;
+	q.list_limit = stream || source->is_caught || is_private(&source->client)
+			       ? DNS_STREAM_ANSWER_MAX
+			       : n_query + DNS_GROWTH_MAX;
 	memset(answer, 0, NS_HFIXEDSZ);
 	ns_put16(q.id, answer);
 	rcode = put_message(&w, source, &q, rcode, &truncated);
@@ -722,7 +772,7 @@ size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t 
 		return DNS_LATER;
 	counts->n_queries++;
 	counts->n_answers[rcode]++;
-	counts->n_truncated += truncated;
+	*(source->lacks_tcp ? &counts->n_subsets : &counts->n_truncated) += truncated;
 	counts->n_srv += q.type == ns_t_srv && ns_get16(answer + 6) > 0;
 	return (size_t)(w.at - w.start);
 }

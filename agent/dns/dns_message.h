@@ -7,7 +7,7 @@
  * Authoritative for four zones with the same names: l4lb.thisdcos.directory and its aliases
  * dclb.thisdcos.directory, l4lb.thisdcos.global, dclb.thisdcos.global; and for that of services that nodes offer. Each name has at most one A
  * and one AAAA record, and an SRV record for each backend (dns_srv.h); the zone itself SOA and NS, and its server, ns.ZONE,
- * an address.
+ * an address. The name for all instances (dns_all.h) has many address records.
  *
  * ANY gets one record (RFC 8482). SERVFAIL has the reason "Not Ready" (14) for clients with EDNS. An answer by UDP to a public
  * address is at most 100 bytes longer than the query.
@@ -17,7 +17,7 @@
 /* No query that makes sense is longer: a name has 255 bytes, EDNS' options a few hundred. */
 #define DNS_QUERY_MAX 4096
 /* What fits into the packets of any network without fragments (dnsflagday.net/2020); said in EDNS,
- * and the most that goes by UDP. Only SRV records can need more. */
+ * and the most that goes by UDP. Only lists of backends can need more. */
 #define DNS_ANSWER_MAX 1232
 /* The most that goes by TCP. */
 #define DNS_STREAM_ANSWER_MAX UINT16_MAX
@@ -27,9 +27,16 @@
  * but a name that is gone should be so for everyone soon. dcos-net has the same. */
 #define DNS_TTL 5U
 /* An answer by UDP is longer than its query by no more than this: nobody's flood is multiplied here. The one exception
- * are SRV records for a client with a loopback, private or link-local address, which may fill DNS_ANSWER_MAX. So a forged
+ * are lists of backends for a client with a loopback, private or link-local address, which may fill DNS_ANSWER_MAX. So a forged
  * query cannot send them to a host on the Internet. */
 #define DNS_GROWTH_MAX 100
+
+/* The zones of tasks, in DNS' form with the root's label. */
+#define DNS_N_TASK_ZONES 4
+extern const struct dns_task_zone {
+	const uint8_t *name;
+	size_t n;
+} dns_task_zones[DNS_N_TASK_ZONES];
 
 /* Answers are counted by RCODE: 0 to 15, and EDNS' BADVERS. */
 #define DNS_N_RCODES 17
@@ -42,6 +49,7 @@ struct dns_counts {
 	uint64_t n_ignored;               /* of them, those that are not answered: no queries */
 	uint64_t n_answers[DNS_N_RCODES]; /* made, by RCODE */
 	uint64_t n_truncated;             /* of them, with TC: did not fit */
+	uint64_t n_subsets;               /* of them, without TC, though they did not fit */
 	uint64_t n_srv;                   /* of them, with SRV records */
 };
 
@@ -50,10 +58,15 @@ struct dns_source {
 	const struct dns_zone *zone; /* NULL: the names are not known (yet); then SERVFAIL */
 	/* What the kernel should hold, for SRV records. NULL: not known (yet); then SERVFAIL. */
 	const struct kernel_state *backends;
+	/* The table in force, for the names for all instances. NULL: there are no such names. */
+	const struct vip_table *table;
 	/* Chooses the backends if not all fit. Always the same, or a client would replace its servers with each answer. */
 	uint32_t seed;
 	bool defers_denials;   /* vipd is starting, and may know better soon: see DNS_LATER */
 	struct ip_addr client; /* of a query by UDP */
+	bool is_caught;        /* The query comes from this host or its containers, and was for the server `self`. */
+	/* The client would not reach vipd by TCP. So it gets the records that fit, as if they were all. */
+	bool lacks_tcp;
 	/* One more zone, in DNS' form with the root's label, whose names are whole in `zone`; NULL: none. */
 	const uint8_t *own_zone;
 	size_t n_own_zone;
@@ -61,6 +74,8 @@ struct dns_source {
 	struct ip_addr self;
 	/* True if connections to this VIP address are forwarded: only then is it told. */
 	bool (*is_reachable)(void *userdata, const struct ip_addr *address);
+	/* Hears of each name of a VIP that a client asks for, as dns_zone_find() takes it. It may be NULL. */
+	void (*looked_up)(void *userdata, const uint8_t *key, size_t n_key);
 	void *userdata;
 };
 

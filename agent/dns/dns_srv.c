@@ -5,9 +5,6 @@
 
 #include "agent/base/array.h"
 
-/* One SRV query examines at most this many backends. The limit bounds the work for a name that has the same backends
- * behind thousands of ports. */
-#define COMPARED_MAX (4UL * DNS_SRV_MAX)
 #define PROTOCOL_LABEL 5
 #define PARENT_SIZE (sizeof(DNS_SRV_PARENT) - 1)
 
@@ -183,7 +180,7 @@ void dns_srv_find(const struct kernel_state *state, const struct dns_srv_search 
 
 			if (d->weight == 0)
 				continue;
-			if (n_compared++ == COMPARED_MAX)
+			if (n_compared++ == DNS_SRV_EXAMINED_MAX)
 				ret->cut = true;
 			else
 				add(ret, search->max, d);

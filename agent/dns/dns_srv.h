@@ -14,6 +14,9 @@
 
 /* The most SRV records that fit into one DNS message, since each has at least 35 bytes. */
 #define DNS_SRV_MAX (UINT16_MAX / 35)
+/* One query examines at most this many backends. The limit bounds the work for a name that has the same backends
+ * behind thousands of ports. */
+#define DNS_SRV_EXAMINED_MAX (4UL * DNS_SRV_MAX)
 /* A backend's weight is multiplied by this, because HAProxy divides by it. For other clients only the ratio counts. */
 #define DNS_SRV_WEIGHT_UNIT 256U
 

@@ -37,7 +37,9 @@ static const char *const files[] = {"/etc/resolv.conf", "/etc/nsswitch.conf"};
 struct name_check {
 	struct name_state state;
 	const struct config *config;
-	const struct dns *dns;
+	const struct node *node;
+	struct dns *dns;
+	uint64_t n_subsets; /* The answers that dns_stats() counted so at the last update. */
 	const struct resolved *resolved;
 	/* resolved_n_registrations() had this value at the last update. */
 	unsigned int n_registrations;
@@ -160,7 +162,9 @@ static void look_up(void *userdata)
 		return;
 	resolver_forget(c->resolver, c->name);
 	for (size_t i = 0; i < listen->n; i++)
-		if (ip_addr_equal(&got, &listen->list[i].address)) {
+		/* A caught query gets the address of the server that it was for. */
+		if (ip_addr_equal(&got, &listen->list[i].address) ||
+			(got.family && dns_is_caught(c->dns))) {
 			if (!c->state.works || c->is_changed)
 				begin_to_work(c);
 			c->is_changed = false;
@@ -179,9 +183,10 @@ static void look_up(void *userdata)
  * overwritten that file. */
 static bool asks_resolved(void)
 {
-	AUTO_FREE char *text = file_content(files[0]), *path = realpath(files[0], NULL);
+	const struct name_servers servers = name_servers_read(files[0]);
+	AUTO_FREE char *path = realpath(files[0], NULL);
 
-	return strstr(str_or(text, ""), "nameserver 127.0.0.53") ||
+	return name_servers_have(&servers, "127.0.0.53") ||
 	       str_ends_with(str_or(path, ""), "/stub-resolv.conf");
 }
 
@@ -195,6 +200,24 @@ static void note_change(struct name_check *c)
 	/* A newly configured resolver may need a moment, so retry with short pauses again. */
 	if (!c->state.have_resolved)
 		c->n_failures = 0;
+}
+
+/* Containers reach the host's resolver at its other addresses. A client that got only some backends is a reason to ask
+ * again: the resolver may forward by now. */
+static void tell_forwarders(struct name_check *c)
+{
+	const uint64_t n_subsets = dns_stats(c->dns).udp.n_subsets;
+	AUTO_FREE struct ip_addr *list = NULL;
+	size_t n = 0;
+
+	if (c->servers.forwards) {
+		list = array_assign(NULL, c->node->own, n = c->node->n_own, sizeof(*list));
+		*ARRAY_ADD(list, n) = c->servers.last.addresses[0];
+	}
+	dns_set_forwarders(c->dns, list, n);
+	if (n_subsets != c->n_subsets && !c->servers.forwards)
+		server_check_again(&c->servers);
+	c->n_subsets = n_subsets;
 }
 
 const struct name_state *name_check_update(struct name_check *c)
@@ -220,10 +243,13 @@ const struct name_state *name_check_update(struct name_check *c)
 		c->due = UINT64_MAX;
 		look_up(c);
 	}
+	c->servers.catcher = dns_is_caught(c->dns) ? c->node : NULL;
 	if (has_names)
 		server_check_update(&c->servers, c->name, &c->config->dns_listen);
 	else
 		c->servers.n_denials = 0;
+	if (c->servers.catcher)
+		tell_forwarders(c);
 	s->is_unregistered = !s->works && resolved_keeps_failing(c->resolved) && asks_resolved();
 	s->servers_have_led_here = c->servers.has_led_here;
 	describe_partial(c);
@@ -232,11 +258,12 @@ const struct name_state *name_check_update(struct name_check *c)
 }
 
 struct name_check *name_check_new(sd_event *loop, const struct config *config,
-	const struct dns *dns, const struct resolved *resolved)
+	const struct node *node, struct dns *dns, const struct resolved *resolved)
 {
 	struct name_check *c = xcalloc(1, sizeof(*c));
 
 	c->config = config;
+	c->node = node;
 	c->dns = dns;
 	c->resolved = resolved;
 	c->servers = SERVER_CHECK_INIT;

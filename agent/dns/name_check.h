@@ -8,9 +8,9 @@
 
 /* The messages that the daemon and `vipctl why` share. The %s in NAMES_FAIL is `file` of struct name_state. */
 #define NAMES_FAIL "names of VIPs do not resolve on this node any more: %s does not lead to vipd"
-#define NAMES_FAIL_FIX                                                                          \
-	"run vipd-setup-dns. With another resolver than systemd-resolved, start that, or undo " \
-	"the last change of the file (docs/start/dns.md)"
+#define NAMES_FAIL_FIX                                                            \
+	"undo the last change of that file, or start the resolver that it names " \
+	"(docs/start/dns.md)"
 /* `vipctl doctor` shares these, too. The %s is the name server that does not know vipd's zones. */
 #define SOME_LOOK_UPS_FAIL                                                                   \
 	"some look-ups of VIPs' names fail: /etc/resolv.conf has `options rotate`, and its " \
@@ -19,7 +19,8 @@
 #define SOME_PROGRAMS_FAIL                                                                     \
 	"programs with their own resolver, such as static Go, musl and gRPC, do not find the " \
 	"names of VIPs: the server %s of /etc/resolv.conf does not know them"
-#define SOME_PROGRAMS_FIX "run vipd-setup-dns, so that /etc/resolv.conf leads to systemd-resolved"
+#define SOME_PROGRAMS_FIX \
+	"let /etc/resolv.conf name only a resolver that asks vipd (docs/start/dns.md)"
 #define HOSTS_ENTRY_FIX "remove the name from that line"
 
 /* A name in /etc/hosts that is in one of vipd's zones. */
@@ -50,9 +51,9 @@ struct name_state {
 	struct hosts_entry *entries;
 };
 
-/* `config`, `dns` and `resolved` must outlive the result. `resolved` may be NULL. */
+/* `config`, `node`, `dns` and `resolved` must outlive the result. `resolved` may be NULL. */
 struct name_check *name_check_new(sd_event *loop, const struct config *config,
-	const struct dns *dns, const struct resolved *resolved);
+	const struct node *node, struct dns *dns, const struct resolved *resolved);
 struct name_check *name_check_free(struct name_check *c); /* takes NULL; returns NULL */
 /* Notices changed files, and starts a look-up if one is due. Call it about once a second; it waits for nothing. */
 const struct name_state *name_check_update(struct name_check *c);

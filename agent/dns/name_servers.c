@@ -6,31 +6,6 @@
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 
-#define BLANKS " \t\r"
-
-static void parse_line(struct name_servers *s, char *line)
-{
-	char *rest, *word, *key = strtok_r(strsep(&line, "#;"), BLANKS, &rest);
-
-	while (key && (word = strtok_r(NULL, BLANKS, &rest))) {
-		if (strcmp(key, "nameserver") == 0 && s->n < NAME_SERVERS_MAX) {
-			(void)ip_addr_parse(word, &s->addresses[s->n++]);
-			return;
-		}
-		s->rotate |= strcmp(key, "options") == 0 && strcmp(word, "rotate") == 0;
-	}
-}
-
-struct name_servers name_servers_parse(const char *text)
-{
-	AUTO_FREE char *copy = xstrdup(str_or(text, ""));
-	struct name_servers s = {0};
-
-	for (char *rest = copy; rest;)
-		parse_line(&s, strsep(&rest, "\n"));
-	return s;
-}
-
 const struct ip_addr *name_servers_find(const struct name_servers *s, enum name_reply reply)
 {
 	for (size_t i = 0; i < s->n; i++)

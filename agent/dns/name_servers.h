@@ -5,29 +5,8 @@
  * show this: glibc may ask systemd-resolved directly, which static Go, musl and c-ares never do, and with the option
  * `rotate` it asks another server each time. vipd and `vipctl doctor` share these rules.
  */
-#include "ipvs/model.h"
+#include "agent/base/resolv_conf.h"
 
-/* Resolvers use at most this many name servers (MAXNS). */
-#define NAME_SERVERS_MAX 3
-
-enum name_reply {
-	REPLY_NONE,
-	REPLY_ADDRESS,
-	/* The server says that the name has no address. A resolver believes that, and asks no other server. */
-	REPLY_DENIAL,
-	REPLY_FAILURE, /* The server refuses or fails, so a resolver asks the next one. */
-};
-
-struct name_servers {
-	size_t n;
-	/* The family is AF_UNSPEC for an address that cannot be read, such as one with an interface. */
-	struct ip_addr addresses[NAME_SERVERS_MAX];
-	enum name_reply replies[NAME_SERVERS_MAX];
-	bool rotate;
-};
-
-/* `text` is the content of resolv.conf, or NULL. All replies are REPLY_NONE. */
-struct name_servers name_servers_parse(const char *text);
 /* Returns the first server with this reply, or NULL. */
 const struct ip_addr *name_servers_find(const struct name_servers *s, enum name_reply reply);
 /* Returns the server whose denial makes look-ups fail, or NULL. A reserve behind a server that knows the name is

@@ -5,6 +5,7 @@
 #include <resolv.h>
 
 #include "agent/base/text.h"
+#include "ipvs/look_ups.h"
 
 /* A round ends after this time, also if a server has not replied. Each update repeats the open queries. */
 #define ROUND_MAX (3 * NSEC_PER_SEC)
@@ -26,22 +27,38 @@ void server_check_soon(struct server_check *c)
 	c->next_round = 0;
 }
 
+void server_check_again(struct server_check *c)
+{
+	if (c->next_round == UINT64_MAX)
+		c->next_round = now_ns() + RETRY_AFTER;
+}
+
 bool server_check_is_sure(const struct server_check *c)
 {
 	return c->has_led_here && c->n_denials >= DENIALS_MIN;
 }
 
+static bool is_loopback(const struct ip_addr *a)
+{
+	return a->family == AF_INET && a->bytes[0] == IN_LOOPBACKNET;
+}
+
 static void begin_round(struct server_check *c)
 {
-	AUTO_FREE char *text = file_content(_PATH_RESCONF);
-
-	c->round = name_servers_parse(text);
+	c->round = name_servers_read(_PATH_RESCONF);
 	/* Without `rotate`, the other servers are only a reserve. */
-	if (!c->round.rotate && c->round.n)
+	if ((!c->round.rotate || c->catcher) && c->round.n)
 		c->round.n = 1;
+	if (c->catcher && !node_owns(c->catcher, c->round.addresses) &&
+		!is_loopback(c->round.addresses))
+		c->round.n = 0;
 	for (size_t i = 0; i < c->round.n; i++)
 		c->sockets[i] = name_server_connect(&c->round.addresses[i]);
+	if (c->catcher && c->round.n)
+		(void)setsockopt(c->sockets[0], SOL_SOCKET, SO_MARK,
+			&(uint32_t){LOOK_UPS_MARK_PASS}, sizeof(uint32_t));
 	c->is_asking = true;
+	c->round_led_here = false;
 	c->round_ends = now_ns() + ROUND_MAX;
 }
 
@@ -56,7 +73,8 @@ static enum name_reply receive(struct server_check *c, int fd, const struct endp
 		return errno == EAGAIN ? REPLY_NONE : REPLY_FAILURE;
 	reply = name_reply_parse(message, (size_t)n, listen->list[0].address.family, &got);
 	for (size_t i = 0; i < listen->n; i++)
-		c->has_led_here |= ip_addr_equal(&got, &listen->list[i].address);
+		c->round_led_here |= ip_addr_equal(&got, &listen->list[i].address);
+	c->has_led_here |= c->round_led_here;
 	return reply;
 }
 
@@ -74,7 +92,8 @@ static void end_round(struct server_check *c)
 {
 	server_check_done(c);
 	c->last = c->round;
-	c->n_denials = name_servers_culprit(&c->last) ? c->n_denials + 1 : 0;
+	c->forwards = c->round_led_here;
+	c->n_denials = !c->catcher && name_servers_culprit(&c->last) ? c->n_denials + 1 : 0;
 	if (!c->has_led_here)
 		c->next_round = UINT64_MAX;
 	else if (c->n_denials && c->n_denials < DENIALS_MIN)

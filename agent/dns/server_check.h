@@ -6,7 +6,11 @@
  *
  * The rounds repeat only on a host where one of the servers has led to this vipd. So no other host goes on asking
  * its provider for vipd's names.
+ *
+ * Where the kernel catches look-ups, no server can make them fail. A round then asks only a first server on this host,
+ * past the rules, to learn whether it forwards to vipd. If it asks its own server instead, that query is caught.
  */
+#include "agent/base/node.h"
 #include "agent/config.h"
 #include "agent/dns/name_servers.h"
 
@@ -16,11 +20,14 @@ struct server_check {
 	/* This many rounds in a row have found a culprit (name_servers_culprit()). */
 	unsigned int n_denials;
 	bool has_led_here; /* A server has answered with an address of this vipd at some time. */
+	bool forwards;     /* One has done so in the last round. */
+	const struct node
+		*catcher; /* The caller sets this to the node while its look-ups are caught. */
 
 	/* The remaining fields are private. */
 	struct name_servers round;
 	int sockets[NAME_SERVERS_MAX];
-	bool is_asking;
+	bool is_asking, round_led_here;
 	nsec_t round_ends, next_round; /* UINT64_MAX means that no round is scheduled. */
 };
 
@@ -28,6 +35,8 @@ struct server_check {
 void server_check_done(struct server_check *c);
 /* Begins a new round at the next update. */
 void server_check_soon(struct server_check *c);
+/* Schedules another round, unless one is to come anyway. */
+void server_check_again(struct server_check *c);
 /* Sends the queries that are due, and reads the replies. Call it about once a second; it waits for nothing. `name` is
  * ns.ZONE, whose address is one of `listen`. */
 void server_check_update(struct server_check *c, const char *name, const struct endpoints *listen);

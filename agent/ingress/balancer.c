@@ -42,6 +42,13 @@ void balancer_look(struct balancer *b)
 		balancer_arm(b, now_ns());
 }
 
+bool balancer_is_in_step(const struct balancer *b)
+{
+	if (!b || b->job)
+		return !b;
+	return b->n == 0 || (b->outcome == HAPROXY_DONE && now_ns() >= b->first_change_at);
+}
+
 /* A disk that has become read-only does not stop the pools that run. */
 static bool takes_part(const struct balancer *b)
 {

@@ -31,6 +31,8 @@ struct balancer *balancer_free(struct balancer *b);
 void balancer_take(void *balancer, const struct table_change *change);
 /* It may be known of other tasks than before that they take connections. */
 void balancer_look(struct balancer *b);
+/* Returns whether HAProxy has all changes so far. `b` may be NULL. */
+bool balancer_is_in_step(const struct balancer *b);
 
 /* What this node says of itself; NULL: it runs no load balancer. Valid until the loop goes on. */
 const struct node_report *balancer_report(const struct balancer *b);

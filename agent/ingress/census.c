@@ -2,6 +2,7 @@
 #include "agent/ingress/census.h"
 
 #include "agent/base/array.h"
+#include "agent/base/items.h"
 #include "agent/ingress/instance.h"
 
 struct census {
@@ -22,6 +23,7 @@ static void add_pool(void *userdata, const struct pool *p, uint64_t version)
 
 	*ARRAY_ADD(c->list, c->n) = (struct pool_count){.name = xstrdup(p->name),
 		.count = p->count,
+		.server_errors = json_object_new_array(),
 		.role = xstrdup(p->role),
 		.address = p->address,
 		.address6 = p->address6};
@@ -77,6 +79,27 @@ static void add_paths(struct census *c, const struct node_report *report, const 
 	}
 }
 
+static void say_server_errors(json_object *to, const struct pool_report *said, const char *node)
+{
+	FOR_ITEMS (item, said->server_errors) {
+		const struct server_errors e = server_errors_read(item);
+		AUTO_FREE char *text = server_errors_say(&e, node);
+
+		json_object_array_add(to, json_object_new_string(text));
+	}
+}
+
+json_object *census_server_errors(const struct census *c, const struct pool_count *pool)
+{
+	const struct pool_report own = report_pool(balancer_report(c->balancer), pool->name);
+	json_object *list = json_object_new_array();
+
+	say_server_errors(list, &own, "this node");
+	FOR_ITEMS (text, pool->server_errors)
+		json_object_array_add(list, json_object_get(text));
+	return list;
+}
+
 static void add_report(struct census *c, const struct node_report *report)
 {
 	const struct liveness *l = cluster_liveness(c->cluster);
@@ -105,6 +128,8 @@ static void add_report(struct census *c, const struct node_report *report)
 			p->holder = n->addresses[0];
 		if (n->status == GOSSIP_STATUS_UP)
 			add_paths(c, report, p->name);
+		if (n->status == GOSSIP_STATUS_UP)
+			say_server_errors(p->server_errors, &said, host);
 		if (said.certificates && !p->certificates)
 			p->certificates = xstrdup(said.certificates);
 	}
@@ -119,6 +144,7 @@ static void clear(struct census *c)
 		free(c->list[i].failure);
 		free(c->list[i].absence);
 		free(c->list[i].role);
+		json_object_put(c->list[i].server_errors);
 	}
 	free(c->list);
 	c->list = NULL;

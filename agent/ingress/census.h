@@ -12,6 +12,7 @@ struct pool_count {
 	char *outage;       /* the same for a backend that is down */
 	char *failure;      /* the same for a node that cannot run it */
 	char *absence;      /* "host2 is down", of another node with its role */
+	json_object *server_errors; /* This list has a sentence for each server with recent 5xx at another node. */
 	struct ip_addr holder; /* another node that has its first address; AF_UNSPEC: none */
 	char *role;
 	struct ip_addr address, address6; /* its own; AF_UNSPEC: none */
@@ -37,6 +38,8 @@ const char *census_certificates(const struct census *c, const struct pool_count 
 char *census_failure(const struct census *c, const struct pool_count *pool);
 /* A backend of this pool that has no working server on some node, and why; NULL: there is none. Caller frees. */
 char *census_outage(const struct census *c, const struct pool_count *pool);
+/* Returns a sentence for each server of this pool with recent 5xx, at whichever node. The caller releases the list. */
+json_object *census_server_errors(const struct census *c, const struct pool_count *pool);
 /* Whether this node has that address. */
 bool census_holds(const struct census *c, const struct pool_count *pool);
 /* Returns the blocked paths of this node and of all that are up, grouped by balancer. The list is valid until the next call. */

@@ -147,6 +147,7 @@ struct pool_report instance_report(const struct instance *i, enum proxy_state pr
 	if (i->text) {
 		p.version = i->version;
 		p.ports = i->ports;
+		p.taken_stats_port = i->taken_stats_port;
 	}
 	return p;
 }

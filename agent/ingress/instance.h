@@ -24,7 +24,8 @@ struct instance {
 	uint64_t version, next_version; /* The versions of `text` and `next`; 0 if not known. */
 	/* Why `next` is not in force, or why HAProxy does not run; NULL if all is well. */
 	char *error;
-	json_object *ports; /* The port of each frontend, by its name; NULL if not known yet. */
+	json_object *ports;   /* The port of each frontend, by its name; NULL if not known yet. */
+	int taken_stats_port; /* See struct pool_report. */
 	/* The latest thorough job has found these three parts of the pool's report. They are zero if not known. */
 	struct pool_faults faults;
 	json_object *sites;

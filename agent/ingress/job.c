@@ -47,11 +47,13 @@ static void choose_ports(const struct haproxy_settings *s, struct pool *p)
 
 /* Parses a pool's definition, and chooses the ports that it leaves open. The text has been parsed before, so no error
  * is expected. */
-static struct pool *parse(const struct haproxy_settings *s, const char *text)
+static struct pool *parse(const struct haproxy_settings *s, const char *text, bool in_force)
 {
 	AUTO_FREE char *error = NULL;
 	struct pool *p = pool_parse(text, strlen(text), &error);
 
+	if (p && p->haproxy->stats->port)
+		p->haproxy->stats->is_off = haproxy_lacks_stats(s, p, in_force);
 	if (p)
 		choose_ports(s, p);
 	return p;
@@ -88,7 +90,7 @@ static char *check_next(const struct job *j, const struct instance *own, const s
 	for (size_t i = 0; i < n_others && !error; i++)
 		error = check_port_conflict(p, others[i]);
 	for (const struct instance *i = own + 1; i < j->instances + j->n && !error; i++) {
-		struct pool *other = i->text ? parse(&j->settings, i->text) : NULL;
+		struct pool *other = i->text ? parse(&j->settings, i->text, true) : NULL;
 
 		error = other ? check_port_conflict(p, other) : NULL;
 		pool_free(other);
@@ -130,8 +132,8 @@ static void give_up(struct instance *i, char *error)
 static struct pool *prepare(struct job *j, struct instance *i, struct pool *const *others,
 	size_t n_others, bool careful)
 {
-	struct pool *p =
-		i->next && !i->refusal && !i->held_back ? parse(&j->settings, i->next) : NULL;
+	bool tries_next = i->next && !i->refusal && !i->held_back;
+	struct pool *p = tries_next ? parse(&j->settings, i->next, false) : NULL;
 	char *error = NULL;
 
 	/* A pool that is leaving keeps its error, or the other nodes would think that this node has not tried it. */
@@ -142,7 +144,7 @@ static struct pool *prepare(struct job *j, struct instance *i, struct pool *cons
 	if (p && !i->error)
 		return p;
 	pool_free(p);
-	p = i->text ? parse(&j->settings, i->text) : NULL;
+	p = i->text ? parse(&j->settings, i->text, true) : NULL;
 	if (p && (careful || j->thorough))
 		error = named_files_check(&j->settings, p);
 	if (p && careful && !error)
@@ -163,7 +165,8 @@ static json_object *ports_of(const struct pool *p)
 
 		json_object_object_add(o, name, json_object_new_int(p->haproxy->frontends[i].port));
 	}
-	json_object_object_add(o, "stats", json_object_new_int(p->haproxy->stats->port));
+	if (!p->haproxy->stats->is_off)
+		json_object_object_add(o, "stats", json_object_new_int(p->haproxy->stats->port));
 	return o;
 }
 
@@ -194,6 +197,8 @@ static void apply(struct job *j, bool careful)
 			continue;
 		json_object_put(j->instances[i].ports);
 		j->instances[i].ports = ports_of(p);
+		j->instances[i].taken_stats_port =
+			p->haproxy->stats->is_off ? p->haproxy->stats->port : 0;
 		served[wish.n_pools] = &j->instances[i];
 		leaving[wish.n_pools] = j->instances[i].leave_at || j->instances[i].stranded;
 		pools[wish.n_pools++] = p;

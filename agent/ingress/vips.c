@@ -246,6 +246,7 @@ struct host_routes vips_routes(
 
 	strset_init(&r.of_files, r.arena);
 	strset_init(&r.guarded, r.arena);
+	strset_init(&r.wanted, r.arena);
 	for (size_t i = 0; kinds && table && i < table->n_vips; i++)
 		if (has_routes(&table->vips[i]))
 			*ARRAY_ADD(vips, n) = (struct host_route){"", &table->vips[i]};
@@ -261,6 +262,11 @@ struct host_routes vips_routes(
 	for (size_t i = 0; i < table->n_idle; i++)
 		if (has_router(&r, table->idle[i].text, false))
 			(void)strset_number(&r.guarded, table->idle[i].task);
+	for (size_t i = 0; i < g.n; i++)
+		if (g.claims[i].target && g.claims[i].router &&
+			router_is_open(router_judge(g.claims[i].router, policy)))
+			(void)strset_add(
+				&r.wanted, g.claims[i].route, strcspn(g.claims[i].route, "/"));
 	routing_resolve(r.arena, g.claims, g.n, policy, add_route, &r);
 	if (r.n)
 		qsort(r.list, r.n, sizeof(*r.list), compare_routes);
@@ -273,6 +279,7 @@ void vips_routes_done(struct host_routes *r)
 {
 	strset_done(&r->of_files);
 	strset_done(&r->guarded);
+	strset_done(&r->wanted);
 	arena_free(r->arena);
 	free(r->list);
 }

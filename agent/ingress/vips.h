@@ -32,6 +32,7 @@ struct host_routes {
 	struct arena *arena;
 	struct strset of_files; /* The host names that service files have taken. */
 	struct strset guarded; /* The services that have a router which the pool may not publish. */
+	struct strset wanted;  /* The host names of the routers that the pool may publish. */
 	struct router_policy policy;
 	size_t n;
 	struct host_route {

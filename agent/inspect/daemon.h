@@ -46,7 +46,10 @@ struct daemon {
 	struct intake intake;         /* where the table comes from */
 	struct forwarding forwarding; /* the kernel */
 	struct dns *dns;
+	int catch_error;        /* why `dns` has no queue of caught look-ups: a negative errno, or 0 */
+	const char *not_caught; /* why look-ups are not caught; NULL: they are */
 	struct name_check *name_check;
+	struct missed *missed;
 	struct dcos_names *dcos_names;
 	struct resolved *resolved;   /* NULL: systemd-resolved is not told */
 	uint64_t dns_version;        /* the forwarding_version() that it knows */
@@ -67,6 +70,7 @@ struct daemon {
 	struct timeline *timeline;
 	struct teller *teller; /* of this node's problems */
 	struct survey *survey;
+	struct usage *usage;
 	struct meter *meter;
 	struct totals_teller *totals;
 	struct control *control;

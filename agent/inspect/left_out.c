@@ -7,12 +7,12 @@
 #include "agent/inspect/daemon.h"
 #include "agent/inspect/left_out_routers.h"
 
-#define DOCUMENT "left-out"
 /* Some hundred labels. One multicast takes that much. */
 #define DOCUMENT_MAX 60000
 
 #define N_TEXTS 5
 #define FIX 255
+#define CLOSES 254
 
 struct left_out left_out_of_table(const struct vip_table *t)
 {
@@ -60,6 +60,8 @@ size_t left_out_encode(const struct left_out *l, uint8_t *bytes, size_t max)
 			put_bytes(&w, (const uint8_t[N_TEXTS]){FIX}, N_TEXTS);
 			put_bytes(&w, r->fix, strlen(r->fix) + 1);
 		}
+		if (r->closes)
+			put_bytes(&w, (const uint8_t[1 + N_TEXTS]){CLOSES}, 1 + N_TEXTS);
 	}
 	return w.full ? n : w.n;
 }
@@ -105,6 +107,8 @@ struct left_out left_out_decode(const uint8_t *bytes, size_t n)
 			l.list[l.n++] = what;
 		else if (!r.bad && reason == FIX && known)
 			l.list[l.n - 1].fix = what.detail;
+		else if (!r.bad && reason == CLOSES && l.n)
+			l.list[l.n - 1].closes = true;
 		known = !r.bad && reason < _REJECT_N;
 	}
 	return l;
@@ -117,11 +121,11 @@ static struct left_out get_of_table(const struct daemon *d)
 	const uint8_t *bytes;
 	size_t n;
 
-	if (publisher_mode(d->intake.mesos.publisher) != PUBLISH_FOLLOWING)
+	/* Until its first poll succeeds, a former follower still has the publisher's table. */
+	if (!publisher_status(d->intake.mesos.publisher, &s) ||
+		(s.mode != PUBLISH_FOLLOWING && (d->intake.mesos.choice.master || !s.confirmed)))
 		return t ? left_out_of_table(t) : (struct left_out){0};
-	if (!publisher_status(d->intake.mesos.publisher, &s))
-		return (struct left_out){0};
-	bytes = facts_get(d->facts, s.announced.node, DOCUMENT, &n);
+	bytes = facts_get(d->facts, s.announced.node, LEFT_OUT_DOCUMENT, &n);
 	return bytes ? left_out_decode(bytes, n) : (struct left_out){0};
 }
 
@@ -147,7 +151,7 @@ void left_out_tell(struct daemon *d)
 		n = left_out_encode(&l, bytes, sizeof(bytes));
 		left_out_done(&l);
 	}
-	r = facts_set(d->facts, DOCUMENT, bytes, n);
+	r = facts_set(d->facts, LEFT_OUT_DOCUMENT, bytes, n);
 	if (r < 0)
 		log_debug("cannot tell the other nodes what was left out: %s", strerror(-r));
 }

@@ -9,9 +9,12 @@
  *	tasks (4) tasks-with-VIPs (4) reasons (1) [count (4)] * reasons
  *	[reason (1) task framework key value detail] * any
  *
- * An entry with the reason 255 has the fix of the one before it as its detail.
+ * An entry with the reason 255 has the fix of the one before it as its detail. An entry with the reason 254 says that the last
+ * rejection has `closes`.
  */
 #include "agent/table/vip_table.h"
+
+#define LEFT_OUT_DOCUMENT "left-out"
 
 struct daemon;
 

@@ -74,6 +74,7 @@ struct forwarding {
 	struct ipsec ipsec;
 	bool awaits_reroute;           /* the first UDP VIP waits for the rules that apply IPsec policies */
 	bool paused;                   /* by a flush: nothing is programmed */
+	bool has_resumed;              /* see ruleset_resume() */
 	bool stopping;                 /* the last audits end while the rest is freed */
 	sd_event_source *drain_tick, *ramp_tick, *glance_tick, *linger_tick;
 	nsec_t last_glance_cost;
@@ -84,7 +85,9 @@ struct forwarding {
 int forwarding_init(struct forwarding *f, sd_event *loop, const struct config *config,
 	const struct node *node, struct cluster *cluster, struct checker *checker,
 	const struct forwarding_handler *handler);
-/* Makes link, sets and rules, and from then on programs tables. */
+/* Applies the sysctls, and opens `ruleset` and the other parts. It writes no rules yet. */
+void forwarding_open(struct forwarding *f);
+/* Then this makes link, sets and rules, and from then on programs tables. */
 void forwarding_start(struct forwarding *f);
 /* Leaves the kernel as it is. */
 void forwarding_done(struct forwarding *f);

@@ -12,6 +12,13 @@
 /* The kernel is asked about so many services at once, a few microseconds each, and about the next ones so much later. */
 #define SERVICES_AT_ONCE 100
 #define NEXT_SERVICES (10 * NSEC_PER_MSEC)
+/* IPVS counts a connection only after its handshake, so one that began just before a drain shows this much later. */
+#define HANDSHAKE (100 * NSEC_PER_MSEC)
+/* A new drain is counted so often until this node can say that it has counted, but only for HURRY_FOR. */
+#define HURRY_EVERY (35 * NSEC_PER_MSEC)
+#define HURRY_FOR (2 * NSEC_PER_SEC)
+/* Each node's word goes to all others, so the messages grow with the square. Larger clusters do without. */
+#define COUNTED_NODES_MAX 50
 
 /* A backend of a VIP, and its connections. */
 struct use {
@@ -35,9 +42,15 @@ struct report {
 struct remaining {
 	struct facts *facts;
 	const struct forwarding *forwarding;
+	const struct maintenance *maintenance;
 	struct direct_connections direct;
+	/* The line "counted" for all drains that this node knows, and the one that it tells. Both are "" without drains. */
+	char *known, *counted;
+	nsec_t known_since;
+	nsec_t applied_since; /* The kernel and the pools have obeyed `known` since then. */
 	sd_event_source *timer;
 	struct uses own;
+	nsec_t round_began;
 	size_t n_seen; /* services of this round that have been asked about */
 	size_t n_reports;
 	struct report *reports;
@@ -86,6 +99,69 @@ static void count(void *userdata, const struct vip *vip, const struct vip_backen
 		add_use(&r->own, &(struct use){vip->key, b->address, b->port, n});
 }
 
+/* Caller frees. */
+static char *list_drains(const struct remaining *r)
+{
+	char *line = NULL;
+	uint64_t node;
+
+	if (liveness_count_all(cluster_liveness(r->forwarding->cluster)) > COUNTED_NODES_MAX)
+		return xstrdup("");
+	for (size_t i = 0; maintenance_node(r->maintenance, i, &node); i++) {
+		struct drained_list l = maintenance_get(r->maintenance, node);
+
+		for (size_t k = 0; k < l.n && (!line || strlen(line) < DOCUMENT_BYTES_MAX / 8); k++) {
+			AUTO_FREE char *before = line;
+
+			line = xasprintf("%s%" PRIu64 " ", str_or(before, "counted "), l.list[k].since);
+		}
+	}
+	return line ?: xstrdup("");
+}
+
+struct unseen {
+	const struct kernel_state *have;
+	const struct node *node;
+	bool any;
+};
+
+static void find_inactive(void *userdata, const struct vip *vip, const struct vip_backend *b)
+{
+	struct unseen *u = userdata;
+	const struct destination *d = destination_in(kernel_state_find(u->have, &vip->key), u->node, b);
+
+	u->any |= vip->key.protocol == IPPROTO_TCP && d && d->n_inactive > 0;
+}
+
+/* Returns whether a request may be under way that no count shows: its connection is half-closed or still being opened, or it
+ * comes from a container with VIPs in its own namespace. Only time protects these. */
+static bool may_miss_requests(const struct forwarding *f)
+{
+	struct unseen u = {reconcile_have(f->reconcile), f->node};
+
+	readiness_each_drained(checker_readiness(f->checker), find_inactive, &u);
+	return u.any || (f->namespaces && namespaces_stats(f->namespaces).n_registered > 0);
+}
+
+/* Decides which drains a count from the time `taken` answers for. Returns whether that is all of them. */
+static bool confirm(struct remaining *r, nsec_t taken)
+{
+	const struct forwarding *f = r->forwarding;
+	AUTO_FREE char *before = r->known;
+
+	r->known = list_drains(r);
+	if (strcmp(before, r->known) != 0)
+		r->known_since = r->applied_since = now_ns();
+	if (readiness_has_changed(checker_readiness(f->checker)) ||
+		reconcile_stats(f->reconcile)->busy || !r->direct.is_in_step(r->direct.userdata))
+		r->applied_since = now_ns();
+	if (!*r->known || (taken >= r->applied_since + HANDSHAKE && !may_miss_requests(f))) {
+		free(r->counted);
+		r->counted = xstrdup(r->known);
+	}
+	return strcmp(r->counted, r->known) == 0;
+}
+
 static void tell_others(const struct remaining *r)
 {
 	char *text = NULL, vip[IP_ADDR_STRLEN], backend[IP_ADDR_STRLEN];
@@ -95,6 +171,8 @@ static void tell_others(const struct remaining *r)
 
 	if (!f)
 		abort(); /* out of memory */
+	if (*r->counted)
+		fprintf(f, "%s\n", r->counted);
 	for (size_t i = 0; i < r->own.n && ftell(f) < DOCUMENT_BYTES_MAX - 200; i++) {
 		const struct use *u = &r->own.list[i];
 
@@ -119,6 +197,8 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 
 	readiness_each_drained(readiness, add_key, &keys);
 	r->n_seen = r->n_seen < keys.n ? r->n_seen : 0;
+	if (r->n_seen == 0)
+		r->round_began = now_ns();
 	n = keys.n - r->n_seen < SERVICES_AT_ONCE ? keys.n - r->n_seen : SERVICES_AT_ONCE;
 	if (n > 0)
 		(void)reconcile_observe(r->forwarding->reconcile, keys.list + r->n_seen, n);
@@ -126,12 +206,15 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	if (r->n_seen < keys.n) {
 		timer_at(r->timer, now_ns() + NEXT_SERVICES);
 	} else {
+		nsec_t pools = keys.n > 0 ? r->direct.renew(r->direct.userdata) : r->round_began;
+		bool done = confirm(r, pools < r->round_began ? pools : r->round_began);
+
 		r->n_seen = r->own.n = 0;
-		if (keys.n > 0)
-			r->direct.renew(r->direct.userdata);
 		readiness_each_drained(readiness, count, r);
 		tell_others(r);
-		if (keys.n > 0)
+		if (!done && now_ns() < r->known_since + HURRY_FOR)
+			timer_at(r->timer, now_ns() + HURRY_EVERY);
+		else if (keys.n > 0)
 			timer_at(r->timer, now_ns() + LOOK_EVERY);
 	}
 	free(keys.list);
@@ -232,16 +315,36 @@ uint64_t remaining_count(
 	return n;
 }
 
+bool remaining_is_counted(const struct remaining *r, const struct drained *drain)
+{
+	const struct liveness *l = cluster_liveness(r->forwarding->cluster);
+	AUTO_FREE char *word = xasprintf(" %" PRIu64 " ", drain->since);
+
+	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));) {
+		size_t size = 0;
+		const uint8_t *bytes = facts_get(r->facts, n->id, REMAINING_DOCUMENT, &size);
+
+		if (n->status != GOSSIP_STATUS_DOWN && !liveness_is_replaced(l, n) &&
+			(!bytes || !memmem(bytes, size, word, strlen(word))))
+			return false;
+	}
+	return strstr(r->counted, word);
+}
+
 /* --- life ------------------------------------------------------------------ */
 
 struct remaining *remaining_new(sd_event *loop, struct facts *facts,
-	const struct forwarding *forwarding, struct direct_connections direct)
+	const struct forwarding *forwarding, const struct maintenance *maintenance,
+	struct direct_connections direct)
 {
 	struct remaining *r = xcalloc(1, sizeof(*r));
 
 	r->facts = facts;
 	r->forwarding = forwarding;
+	r->maintenance = maintenance;
 	r->direct = direct;
+	r->known = xstrdup("");
+	r->counted = xstrdup("");
 	r->timer = loop_timer(loop, on_time, r);
 	facts_listen(facts, on_fact, r);
 	return r;
@@ -255,6 +358,8 @@ struct remaining *remaining_free(struct remaining *r)
 		free(r->reports[i].uses.list);
 	free(r->reports);
 	free(r->own.list);
+	free(r->known);
+	free(r->counted);
 	sd_event_source_disable_unref(r->timer);
 	free(r);
 	return NULL;

@@ -6,9 +6,15 @@
  * for each backend that has some:
  *
  *	PROTOCOL VIP PORT BACKEND PORT CONNECTIONS
+ *
+ * No line could also mean that the node has not counted yet. So in a small cluster the document begins with the drains that
+ * the node has applied, and has counted after, each by its `since` (maintenance.h) between spaces:
+ *
+ *	counted SINCE ...
  */
 #include "agent/cluster/facts/facts.h"
 #include "agent/kernel/forwarding.h"
+#include "agent/readiness/drains/maintenance.h"
 
 #define REMAINING_DOCUMENT "drain-connections"
 
@@ -16,14 +22,16 @@ struct remaining;
 
 /* This node's connections to backends that pass no VIP: those of its pools. */
 struct direct_connections {
-	void (*renew)(void *userdata); /* before each count */
+	nsec_t (*renew)(void *userdata); /* Called before each count. Returns when its figures were taken. */
+	bool (*is_in_step)(void *userdata); /* Returns whether the pools obey all drains. */
 	uint32_t (*take)(void *userdata, const struct ip_addr *address, uint16_t port);
 	void *userdata;
 };
 
 /* All must outlive it. */
 struct remaining *remaining_new(sd_event *loop, struct facts *facts,
-	const struct forwarding *forwarding, struct direct_connections direct);
+	const struct forwarding *forwarding, const struct maintenance *maintenance,
+	struct direct_connections direct);
 struct remaining *remaining_free(struct remaining *r); /* takes NULL; returns NULL */
 /* Something may have been drained: counts now. */
 void remaining_look(struct remaining *r);
@@ -31,3 +39,5 @@ void remaining_look(struct remaining *r);
 /* Established connections from all nodes to this backend of the VIP. */
 uint64_t remaining_count(
 	const struct remaining *r, const struct service_key *vip, const struct vip_backend *b);
+/* Returns whether every node has said that it obeys this drain, and has counted since. If not, only time can tell. */
+bool remaining_is_counted(const struct remaining *r, const struct drained *drain);

@@ -11,6 +11,8 @@
 #include "agent/kernel/firewall.h"
 #include "agent/kernel/reconcile.h"
 
+struct look_ups;
+struct nft_stopped;
 struct ruleset;
 
 /* Creates the ruleset, but writes no rules yet. `node` and `reconcile` must outlive it.
@@ -30,6 +32,21 @@ void ruleset_set_pools(struct ruleset *r, struct ip_addr *addresses, size_t n);
 void ruleset_set_ports(struct ruleset *r, const struct host_ports *ports);
 /* Returns whether the ports from ruleset_set_ports() are really blocked. */
 bool ruleset_closes_ports(const struct ruleset *r);
+
+/* Sets the look-ups that the rules hand to vipd (ipvs/look_ups.h). The ruleset adds the bridges whose queries pass. */
+void ruleset_set_look_ups(struct ruleset *r, const struct look_ups *l);
+/* Returns NULL if those rules are in force, or else why not, in a few words. */
+const char *ruleset_why_no_look_ups(const struct ruleset *r);
+/* Makes those look-ups fail at once while no vipd has their queue. Call it when vipd stops; `r` may be NULL. */
+void ruleset_leave_look_ups(struct ruleset *r);
+/* The same without a ruleset, early in a boot. With no zone, it removes the rules that a stopped vipd has left. */
+void ruleset_hold_look_ups(const struct look_ups *l);
+
+/* Call this last when vipd stops (stopped.h). It keeps an earlier vipd's rules if they are still in force. */
+void ruleset_stop(struct ruleset *r, const struct nft_stopped *stopped);
+/* Ends what an earlier vipd's ruleset_stop() has begun. Call it when IPVS has taken the first table. `r` is NULL if
+ * this vipd keeps no rules. */
+void ruleset_resume(struct ruleset *r);
 
 /* Sets the address families (NETCONF_*) whose rules masquerade from the next check on. */
 void ruleset_set_masquerade(struct ruleset *r, unsigned int families);

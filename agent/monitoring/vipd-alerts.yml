@@ -15,11 +15,25 @@ groups:
     rules:
       # --- the cluster: one alert, however many nodes report it -------------------------------------------------
 
+      # One alert for each VIP, so that a silence can match the label `vip`. After `vipctl flush` all of a node's VIPs are
+      # down; VipdPaused says so.
       - alert: VipdVipsDown
-        # After `vipctl flush` all of a node's VIPs are down; VipdPaused says so.
+        expr: max without (instance) (vipd_down_vip{job="vipd"} unless on (job, instance) vipd_kernel_paused == 1)
+        for: 2m
+        labels: {severity: critical, verdict: down}
+        annotations:
+          summary: "{{ $labels.vip }} is down"
+          description: >-
+            Connections to this VIP fail. Run `vipctl why {{ $labels.vip }}` on
+            {{ with query (printf "topk(1, vipd_down_vip{job=%q, vip=%q} unless on (job, instance) vipd_kernel_paused == 1)" $labels.job $labels.vip) }}{{ . | first | label "instance" }}{{ end }}
+            for the reason.
+
+      # A node names at most 100 VIPs, and an older vipd names none. This alert has no label `vip`, and stands for the rest.
+      - alert: VipdVipsDown
         expr: >-
           max without (instance) (
             vipd_vips{job="vipd", verdict="down"} unless on (job, instance) vipd_kernel_paused == 1
+            unless on (job, instance) vipd_down_vips_unnamed == 0
           ) > 0
         for: 2m
         labels: {severity: critical}
@@ -29,6 +43,19 @@ groups:
             Connections to these VIPs fail. Run `vipctl status` on
             {{ with query (printf "topk(1, vipd_vips{job='%s', verdict='down'} unless on (job, instance) vipd_kernel_paused == 1)" $labels.job) }}{{ . | first | label "instance" }}{{ end }}:
             it names them. Then run `vipctl why NAME` for the reason.
+
+      - alert: VipdNameGone
+        expr: >-
+          max without (instance, id, object, level, connections_fail) (
+            label_replace(vipd_problem{job="vipd", id="name-gone"}, "vip", "$1", "object", "(.*)")
+          )
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.vip }} is gone, but clients still look it up"
+          description: >-
+            Run `vipctl status` on any node: it names the hosts of these clients. Offer the name again, or change the
+            clients. `vipctl forget {{ $labels.vip }}` dismisses it.
 
       - alert: VipdVipsDegraded
         expr: max without (instance) (vipd_vips{job="vipd", verdict="degraded"}) > 0
@@ -42,7 +69,11 @@ groups:
             it names the VIPs. Then run `vipctl vip NAME` to see which backends, and why.
 
       - alert: VipdBackendsFailing
-        expr: max without (instance) (vipd_table_backends_failing{job="vipd"}) > 0
+        # VipdVipsDown stands for the backends of a VIP that is down.
+        expr: >-
+          max without (instance) (
+            vipd_table_backends_failing{job="vipd"} unless on (job, instance, reason) vipd_backends_failing_apart == 0
+          ) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -103,13 +134,17 @@ groups:
             Clients get the old certificate, also after it has expired, or a self-signed one. Run `vipctl doctor` on any
             node: it names the host and the reason.
 
-      # Every kind of problem that has no alert of its own in this file, also those of later releases.
+      # Every kind of problem that has no alert of its own in this file, also those of later releases. VipdVipsDown stands
+      # for the problems of a VIP that it names, and for those of its backends.
       - alert: VipdProblem
         expr: >-
           count without (instance) (max without (object, level) (
             vipd_problem{job="vipd", level!="note",
-              id!~"vip-down|site-down|node-down|backend-unreachable|pool-not-running|certificate-failing|source-lost|flushed",
+              id!~"vip-down|name-gone|site-down|node-down|backend-unreachable|pool-not-running|certificate-failing|source-lost|flushed",
               id!~"kernel-conflict|kernel-refuses|rules-missing|not-joined|joining|cut-off|overlay-off|no-key"}
+            unless on (job, instance, object) label_replace(vipd_down_vip, "object", "$1", "vip", "(.*)")
+            unless on (job, instance, id)
+              label_replace(vipd_backends_failing_apart{reason="silent"} == 0, "id", "backend-silent", "", "")
           ))
         for: 3m
         labels:

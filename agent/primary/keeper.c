@@ -40,6 +40,8 @@
  * listening socket is used; those count from 1 and never reach this bit.
  */
 #define TOLD_BY_SERVER (UINT64_C(1) << 63)
+/* Within this time a standby tells that its primary has stopped, and a vipd that is back tells its first check. */
+#define NEWS_WITHIN (3 * NSEC_PER_SEC)
 
 struct name {
 	uint64_t id; /* A checksum of `text`. */
@@ -51,6 +53,11 @@ struct name {
 	nsec_t offered_at;
 	/* Since when the primary's health check has been failing or slow, but not yet enough to count; or 0. */
 	nsec_t shaky_since;
+	/* When the holder, without its vipd, last had a closed port or waited for a standby. It is 0 once the restart
+	 * is accepted. */
+	nsec_t unchecked_at;
+	uint64_t unchecked_run; /* The last run that the holder's vipd had told by then. */
+	bool is_doubted; /* The server of record.progress waits for a standby, or lacks data. */
 	/* When to send the record to the other nodes; 0 if their shared copy lacks nothing. */
 	nsec_t write_at;
 	/* The last term that was logged. Each new primary begins a new, numbered term. */
@@ -163,6 +170,7 @@ static struct primary_server describe(
 		.passes =
 			b->weight && !b->failing && !(e->findings & REASON_CHECK_FAILS) && !closed,
 		.closed = e->findings & REASONS_CLOSED,
+		.streams = notes->primary.standby && !notes->primary.detached && !closed,
 		.adrift = k->config->check_listening && !closed && !notes->primary.old &&
 			  (!notes->primary.standby || notes->primary.behind),
 		.shaky = notes->primary.shaky,
@@ -176,7 +184,9 @@ static struct primary_server describe(
 		.in_kernel = e->in_kernel,
 		.old = notes->primary.old,
 		.reign = notes->primary.reign,
-		.system_id = notes->primary.system_id};
+		.system_id = notes->primary.system_id,
+		.start = notes->primary.start,
+		.copied = notes->primary.copied};
 }
 
 static struct primary_report report_new(const struct keeper *k, const struct name *n)
@@ -188,6 +198,7 @@ static struct primary_report report_new(const struct keeper *k, const struct nam
 		.slow = n && n->shaky_since && now_ns() > n->shaky_since + SLOW_AFTER,
 		.view = {.any = true,
 			.heard = k->heard,
+			.restarted_unchecked = n && n->unchecked_at,
 			.waited = now_ns() >= k->started + PRIMARY_WAIT,
 			.cut_off = liveness_get_self(cluster_liveness(k->cluster)) !=
 				   GOSSIP_SELF_WELL}};
@@ -264,6 +275,23 @@ static void assign_roles(void *userdata, const struct vip *vip, struct evidence 
 
 			evidence[i].role = primary_role(
 				r.record, &r.view, &r.outcome, find_server(&r.view, &id));
+		}
+}
+
+/* A holder that may lack data gets no reads either. Its own vipd says so, too, but later or not at all. */
+static void withhold_reads(void *userdata, const struct vip *vip, struct evidence *evidence)
+{
+	const struct keeper *k = userdata;
+
+	for (const struct name *n = k->names; n && n < k->names + k->n_names; n++)
+		for (size_t i = 0; n->is_doubted && n->vips[0] && i < vip->n_backends; i++) {
+			const struct vip_backend *b = &vip->backends[i];
+			const struct service_key id = options_or_none(b->options)->backup
+							      ? server_of(b)
+							      : (struct service_key){0};
+
+			if (service_key_equal(&id, &n->record.progress.server))
+				evidence[i].findings |= REASON_NO_PRIMARY;
 		}
 }
 
@@ -361,7 +389,10 @@ static struct own *get_own(struct keeper *k, const struct name *n, const struct 
 	*own = (struct own){n->id, *server,
 		.watch = {.standby_socket = o->standby_socket,
 			.saw_holder = n->was_served,
-			.behind = o->words.behind}};
+			.behind = o->words.behind,
+			.data = o->words.data,
+			.copied = o->words.copied,
+			.told = o->words.copied}};
 	return own;
 }
 
@@ -401,7 +432,9 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 		.built_in = attempt_knows_standby(o->check),
 		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS,
 		.elected = attempt_asks_arbiter(o->check),
-		.late = a->late};
+		.late = a->late,
+		.run = a->run,
+		.position = a->position};
 	attempt.socket = instance_id_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
 	own->serial = a->serial;
 	own->is_full = a->full_for >= PRIMARY_FULL_AFTER;
@@ -463,8 +496,11 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 		   (own->watch.last.answer == ANSWER_DETACHED ||
 			   own->watch.last.answer == ANSWER_UNSURE);
 	words = (struct primary_words){.behind = own->watch.behind,
+		.detached = own->watch.last.answer == ANSWER_DETACHED,
 		.unclear = primary_is_unclear(&own->watch),
 		.full = own->is_full,
+		.copied = own->watch.told,
+		.data = own->watch.data,
 		.astray = primary_is_served(r.outcome.state) && r.outcome.holder &&
 			  !r.outcome.holder->down &&
 			  (in_doubt || primary_may_follow_another(&own->watch, &n->record, &r.view,
@@ -491,6 +527,31 @@ static void log_holder(struct name *n)
 	n->logged = term;
 }
 
+/*
+ * Follows a restart of the holder that no vipd has checked, until a standby has accepted it or its vipd has recorded the
+ * new run. The check's result is not enough: it can arrive before the position that this vipd has noted at its stop.
+ */
+static void follow_restart(struct keeper *k, struct name *n, const struct primary_report *r)
+{
+	const struct primary_server *holder = k->config->check_listening ? r->outcome.holder : NULL;
+	bool awaits = primary_awaits_standby(r->record, &r->view), is_doubted;
+
+	if (holder && holder->unwatched && (holder->closed || awaits)) {
+		n->unchecked_at = now_ns();
+		n->unchecked_run = holder->start.run;
+	} else if (!holder ||
+		   (holder->start.run != n->unchecked_run &&
+			   holder->start.run == r->record->progress.run) ||
+		   now_ns() >= n->unchecked_at + NEWS_WITHIN) {
+		n->unchecked_at = 0;
+	}
+	is_doubted = (awaits && n->unchecked_at) ||
+		     primary_standing(r->record, &r->view, &r->record->progress.server) ==
+			     STANDING_LACKS_DATA;
+	k->changed |= is_doubted != n->is_doubted;
+	n->is_doubted = is_doubted;
+}
+
 static void step_name(struct keeper *k, struct name *n)
 {
 	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
@@ -498,6 +559,7 @@ static void step_name(struct keeper *k, struct name *n)
 
 	n->offered_at = now_ns();
 	n->was_served |= k->heard && holder && holder->passes && !holder->unwatched;
+	follow_restart(k, n, &r);
 	if (!holder || !holder->shaky || holder->unwatched)
 		n->shaky_since = 0;
 	else if (!n->shaky_since)
@@ -693,8 +755,19 @@ struct keeper *keeper_new(sd_event *loop, const struct config *config, const str
 	k->timer = loop_timer(loop, on_timer, k);
 	facts_each(facts, take_document, k);
 	facts_listen(facts, on_fact, k);
-	readiness_set_roles(checker_readiness(checker), &(struct role_finder){assign_roles, k});
+	readiness_set_roles(
+		checker_readiness(checker), &(struct role_finder){assign_roles, withhold_reads, k});
 	return k;
+}
+
+void keeper_stop(struct keeper *k)
+{
+	for (size_t i = 0; k && i < k->n_own; i++) {
+		struct name *n = get_name(k, k->own[i].name);
+
+		if (primary_note_last(&k->own[i].watch, &n->record, &k->own[i].server))
+			(void)write_record(k, n);
+	}
 }
 
 struct keeper *keeper_free(struct keeper *k)

@@ -24,6 +24,8 @@ struct keeper;
 struct keeper *keeper_new(sd_event *loop, const struct config *config, const struct node *node,
 	struct cluster *cluster, struct facts *facts, struct checker *checker,
 	struct services *services);
+/* Records how far this node's holders have come, since nobody will until vipd is back. Takes NULL. */
+void keeper_stop(struct keeper *k);
 struct keeper *keeper_free(struct keeper *k); /* takes NULL; returns NULL */
 
 /* Hands over a new table, right after the checker has got it. The table must live until the next one is set. */

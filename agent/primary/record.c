@@ -104,12 +104,30 @@ static bool merge_database(struct primary_database *to, const struct primary_dat
 	return order > 0;
 }
 
+static bool merge_progress(struct primary_progress *to, const struct primary_progress *from)
+{
+	int order = COMPARE(from->term, to->term) ?: COMPARE(from->resets, to->resets);
+
+	if (order == 0)
+		order = COMPARE(from->stored, to->stored) ?: COMPARE(from->serial, to->serial);
+	/* The rest only makes all nodes break a tie in the same way. */
+	if (order == 0)
+		order = COMPARE(from->applied, to->applied) ?: COMPARE(from->earlier, to->earlier);
+	if (order == 0)
+		order = COMPARE(from->run, to->run)
+				?: array_cmp_service(&from->server, &to->server);
+	if (order > 0)
+		*to = *from;
+	return order > 0;
+}
+
 bool primary_record_merge(struct primary_record *to, const struct primary_record *from)
 {
 	bool news = from->spoken > to->spoken;
 
 	to->spoken = MAX(to->spoken, from->spoken);
 	news |= merge_database(&to->database, &from->database);
+	news |= merge_progress(&to->progress, &from->progress);
 	for (size_t i = 0; i < from->n; i++)
 		news |= merge_entry(to, &from->entries[i]);
 	return news;
@@ -153,10 +171,21 @@ void primary_record_set_database(struct primary_record *r, uint64_t system_id, u
 	r->database = (struct primary_database){term, serial, since, system_id};
 }
 
+void primary_record_set_progress(struct primary_record *r, struct primary_progress p)
+{
+	const struct primary_progress *old = &r->progress;
+
+	p.term = primary_record_term(r);
+	p.resets = old->term == p.term ? old->resets + (p.stored < old->stored) : 0;
+	p.serial = old->term == p.term ? old->serial + 1 : 1;
+	r->progress = p;
+}
+
 /* ---- the record as text ---- */
 
 char *primary_record_format(const struct primary_record *r, const char *name)
 {
+	const struct primary_progress *p = &r->progress;
 	char *text, address[IP_ADDR_STRLEN];
 	size_t n;
 	FILE *f = open_memstream(&text, &n);
@@ -168,6 +197,12 @@ char *primary_record_format(const struct primary_record *r, const char *name)
 		fprintf(f, "database %" PRIu32 " %" PRIu32 " %" PRIu64 " %" PRIu64 "\n",
 			r->database.term, r->database.serial, r->database.since,
 			r->database.system_id);
+	if (p->term)
+		fprintf(f,
+			"progress %s %u %" PRIu32 " %" PRIu32 " %" PRIu32 " %" PRIu64 " %" PRIu64
+			" %" PRIu64 " %" PRIu64 "\n",
+			ip_addr_format(&p->server.address, address), p->server.port, p->term,
+			p->resets, p->serial, p->run, p->stored, p->applied, p->earlier);
 	for (const struct primary_entry *e = r->entries; e && e < r->entries + r->n; e++)
 		fprintf(f, "server %s %u %" PRIu32 " %" PRIu32 " %" PRIu32 " %" PRIu64 " %s\n",
 			ip_addr_format(&e->server.address, address), e->server.port, e->held,
@@ -213,6 +248,29 @@ static bool parse_database(const char *line, struct primary_database *d)
 	return d->term && d->system_id;
 }
 
+/* Parses a "progress" line, and returns whether it is valid. Its counters have the same limit as a server's. */
+static bool parse_progress(const char *line, struct primary_progress *p)
+{
+	char address[IP_ADDR_STRLEN], words[7][21];
+	uint64_t numbers[ARRAY_SIZE(words)];
+	unsigned int port;
+
+	if (sscanf(line,
+		    "progress %45s %5u %20[0-9] %20[0-9] %20[0-9] %20[0-9] %20[0-9] %20[0-9] "
+		    "%20[0-9]",
+		    address, &port, words[0], words[1], words[2], words[3], words[4], words[5],
+		    words[6]) != 9 ||
+		strlen(words[0]) > 9 || strlen(words[1]) > 9 || strlen(words[2]) > 9 ||
+		port > UINT16_MAX)
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+		numbers[i] = strtoull(words[i], NULL, 10);
+	*p = (struct primary_progress){{.port = (uint16_t)port}, (uint32_t)numbers[0],
+		(uint32_t)numbers[1], (uint32_t)numbers[2], numbers[3], numbers[4], numbers[5],
+		numbers[6]};
+	return p->term && ip_addr_parse(address, &p->server.address) >= 0;
+}
+
 struct primary_record primary_record_parse(const void *bytes, size_t n)
 {
 	AUTO_FREE char *text = xstrndup(n ? bytes : "", n);
@@ -222,16 +280,21 @@ struct primary_record primary_record_parse(const void *bytes, size_t n)
 	for (char *line = strtok_r(text, "\n", &save); line; line = strtok_r(NULL, "\n", &save)) {
 		struct primary_entry e = {0};
 		struct primary_database d;
+		struct primary_progress p;
 
 		if (parse_entry(line, &e))
 			merge_entry(&r, &e);
 		else if (parse_database(line, &d))
 			merge_database(&r.database, &d);
+		else if (parse_progress(line, &p))
+			merge_progress(&r.progress, &p);
 		else if (sscanf(line, "spoken %9[0-9]", spoken) == 1)
 			r.spoken = (uint32_t)strtoul(spoken, NULL, 10);
 	}
 	/* No holder could replace the database of a term that has not begun. */
 	if (r.database.term > primary_record_term(&r))
 		r.database = (struct primary_database){0};
+	if (r.progress.term > primary_record_term(&r))
+		r.progress = (struct primary_progress){0};
 	return r;
 }

@@ -10,6 +10,7 @@
  *	name tcp db.vip.internal:5432
  *	spoken 3
  *	database TERM SERIAL SINCE SYSTEM_ID
+ *	progress ADDRESS PORT TERM RESETS SERIAL RUN STORED APPLIED EARLIER
  *	server ADDRESS PORT HELD STATED STATEMENT SINCE BY
  */
 #include "ipvs/model.h"
@@ -41,6 +42,24 @@ struct primary_database {
 	uint64_t system_id; /* The identifier, as in struct primary_words. */
 };
 
+/* This value of `stored` says that no position can prove any more that the holder has the data. */
+#define PRIMARY_DIVERGED UINT64_MAX
+
+/* How far the holder of one term has come (sources/services/position.h). Only the holder's own node writes this. */
+struct primary_progress {
+	struct service_key server; /* The holder. After a conflict, a term has had two. */
+	uint32_t term;             /* The holder's term; 0 if no check has told a position. */
+	/* How often the holder was accepted with a lower `stored`. Between two resets the higher one wins a merge, so a
+	 * rebuilt host that has started alone does not replace the cluster's. */
+	uint32_t resets;
+	uint32_t serial; /* A counter of the changes, which decides if `stored` is the same. */
+	uint64_t
+		run; /* The run of the server that had these positions; 0 if its check tells none. */
+	uint64_t stored, applied;
+	/* The value of `applied` at least PRIMARY_PROGRESS_EVERY before it was last written; or 0. */
+	uint64_t earlier;
+};
+
 /* A struct of zeros is the record of a name that has had no holder yet. */
 struct primary_record {
 	size_t n;
@@ -50,6 +69,7 @@ struct primary_record {
 	 * can tell a standby from a failure. */
 	uint32_t spoken;
 	struct primary_database database;
+	struct primary_progress progress;
 };
 void primary_record_done(struct primary_record *r);
 
@@ -62,9 +82,9 @@ enum primary_standing {
 	/* The server is barred: it came back from a restart as a primary, or has long been a primary beside the
 	 * holder. */
 	STANDING_RESTARTED,
-	/* The server is barred: it had the name, and came back with another database. Only primary_standing() of
+	/* The server is barred: it had the name, and came back without the name's data. Only primary_standing() of
 	 * rules.h returns this. */
-	STANDING_OTHER_DATABASE,
+	STANDING_LACKS_DATA,
 };
 
 /* Returns the latest term, or 0 if no server has held the name. */
@@ -83,6 +103,8 @@ void primary_record_give(
 void primary_record_state(struct primary_record *r, const struct service_key *server, bool barred);
 /* Records which database the holder of the latest term serves. */
 void primary_record_set_database(struct primary_record *r, uint64_t system_id, uint64_t since);
+/* Records how far the holder of the latest term has come. It sets the fields `term`, `resets` and `serial` itself. */
+void primary_record_set_progress(struct primary_record *r, struct primary_progress p);
 /* Merges `from` into `to`, and returns whether `to` has changed. */
 bool primary_record_merge(struct primary_record *to, const struct primary_record *from);
 

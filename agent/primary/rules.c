@@ -71,14 +71,77 @@ const struct primary_server *primary_find_database(
 	return found;
 }
 
-/* Returns whether the server shows another database than the recorded one, while some server still has that. */
-static bool shows_other_database(
+/* Returns how far the server has come as the holder of the latest term; all zero if that is not recorded. */
+static struct primary_progress progress_of(
+	const struct primary_record *r, const struct service_key *id)
+{
+	if (r->progress.term == primary_record_term(r) &&
+		service_key_equal(&r->progress.server, id))
+		return r->progress;
+	return (struct primary_progress){0};
+}
+
+/*
+ * Returns whether a position lacks writes that no power cut can have taken back. `stored` finds that early. `applied`
+ * also finds an old copy of another server, whose own log may be longer. But a server that begins where the holder has
+ * stopped is the same one. Its GTIDs are lower if its binary log was reset, or if it also replicates from elsewhere.
+ */
+static bool falls_short(const struct primary_progress *p, uint64_t stored, uint64_t applied)
+{
+	if (stored && stored < p->stored)
+		return true;
+	return applied && applied < p->earlier &&
+	       (!stored || stored - p->stored >= PRIMARY_RESTART_BYTES);
+}
+
+/*
+ * As progress_of(), but with what the standbys have copied since, as while the holder's vipd was stopped. After a reset,
+ * a copy may be of the log that was given up.
+ */
+static struct primary_progress known_progress(
 	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
 {
+	struct primary_progress p = progress_of(r, id);
+
 	EACH_SERVER (s, v)
-		if (s->system_id && s->system_id != r->database.system_id &&
-			service_key_equal(&s->id, id))
-			return !has_conflict(r, v) && primary_find_database(r, v);
+		if (p.run && !p.resets && s->copied.term == p.term)
+			p.stored = MAX(p.stored, s->copied.stored);
+	return p;
+}
+
+/* The holder is compared only with its earlier runs, because the samples of two hosts have no order. */
+static bool started_short(const struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *s)
+{
+	const struct primary_progress p = known_progress(r, v, &s->id);
+
+	return (s->start.run != p.run || p.stored == PRIMARY_DIVERGED) &&
+	       falls_short(&p, s->start.stored, s->start.applied);
+}
+
+bool primary_has_data(const struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *s)
+{
+	return s->system_id == recorded_id(r) && (s->start.run || !progress_of(r, &s->id).run) &&
+	       !started_short(r, v, s);
+}
+
+/*
+ * Returns whether the holder `id` lacks data that another server may have. A database that was made anew normally starts
+ * short. One that does not may have come from pg_upgrade, so its identifier counts only against a server that still has
+ * the recorded one.
+ */
+static bool lacks_data(
+	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
+{
+	EACH_SERVER (s, v) {
+		if (!service_key_equal(&s->id, id) || v->n == 1 || has_conflict(r, v))
+			continue;
+		/* The start of a server that does not pass is that of an earlier run. */
+		return (s->passes && started_short(r, v, s)) ||
+		       (s->system_id && s->system_id != recorded_id(r) &&
+			       primary_find_database(r, v));
+	}
 	return false;
 }
 
@@ -94,19 +157,20 @@ static bool got_latest_term(const struct primary_record *r, const struct service
 }
 
 /*
- * Each node bars a holder with another database as soon as it sees one. The holder's own node then writes an ordinary
+ * Each node bars a holder that lacks data as soon as it sees one. The holder's own node then writes an ordinary
  * bar, which earlier releases obey, too. Nothing else ends the term of a sole holder before the next term begins, so the
  * record needs no word for the reason.
  */
-static enum primary_standing standing_with_database(
+static enum primary_standing standing_with_data(
 	const struct primary_record *r, const struct primary_view *v, const struct service_key *id)
 {
 	enum primary_standing standing = primary_record_standing(r, id);
 
-	if (standing == STANDING_HOLDS && shows_other_database(r, v, id))
-		return STANDING_OTHER_DATABASE;
-	if (standing == STANDING_RESTARTED && recorded_id(r) && got_latest_term(r, id))
-		return STANDING_OTHER_DATABASE;
+	if (standing == STANDING_HOLDS && lacks_data(r, v, id))
+		return STANDING_LACKS_DATA;
+	if (standing == STANDING_RESTARTED && (recorded_id(r) || progress_of(r, id).run) &&
+		got_latest_term(r, id))
+		return STANDING_LACKS_DATA;
 	return standing;
 }
 
@@ -116,7 +180,7 @@ enum primary_standing primary_standing(
 	const struct primary_entry *first = v->any ? next_holder(r, NULL) : NULL;
 
 	if (!v->any)
-		return standing_with_database(r, v, id);
+		return standing_with_data(r, v, id);
 	return first && service_key_equal(&first->server, id) ? STANDING_HOLDS : STANDING_FREE;
 }
 
@@ -170,6 +234,20 @@ static struct primary_outcome keep_kernel(const struct primary_view *v)
 	return (struct primary_outcome){PRIMARY_STARTING};
 }
 
+/* A standby refuses to stream from a server that has another database, or less than the standby itself. */
+bool primary_awaits_standby(const struct primary_record *r, const struct primary_view *v)
+{
+	const struct primary_server *holder =
+		v->restarted_unchecked ? find_holder(r, v, NULL) : NULL;
+
+	if (!holder || v->any || v->n == 1 || !progress_of(r, &holder->id).run)
+		return false;
+	EACH_SERVER (s, v)
+		if (s->streams && !s->unwatched)
+			return false;
+	return true;
+}
+
 struct primary_outcome primary_decide(const struct primary_record *r, const struct primary_view *v)
 {
 	const struct primary_server *holder = find_holder(r, v, NULL);
@@ -185,7 +263,7 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	 * There is no usable primary. If the nodes of the recorded primary (`holder`) and of `other` both run an
 	 * earlier release, one failed health check is enough for that: such nodes fail over before they announce it.
 	 */
-	if (!holder || !holder->passes || holder->forced ||
+	if (!holder || !holder->passes || holder->forced || primary_awaits_standby(r, v) ||
 		(holder->old && holder->shaky && other && other->old)) {
 		if (!other)
 			return (struct primary_outcome){PRIMARY_MISSING, holder};
@@ -242,6 +320,84 @@ static bool is_standby(const struct primary_watch *w, const struct primary_recor
 	       (!can_say_standby(w, r, own) && w->n_beside >= enough);
 }
 
+/*
+ * Returns whether a standby lacks what the holder had a minute ago. One that is behind must reach the latest recorded
+ * position, so that it does not come and go. Without positions, the standby's own word counts.
+ */
+static bool lags(const struct primary_watch *w, const struct primary_record *r)
+{
+	const struct primary_progress p = progress_of(r, &r->progress.server);
+	const struct position *own = &w->last.position;
+
+	if (own->applied && p.applied)
+		return own->applied < (w->behind ? p.applied : p.earlier);
+	return own->delay > (w->behind ? PRIMARY_PROGRESS_EVERY : 2 * PRIMARY_PROGRESS_EVERY);
+}
+
+/*
+ * Follows what a standby copies from `holder`, which may be NULL. Only a position that grows counts: a standby that is
+ * ahead since a failover or an accepted restore may be connected, too. A run of the holder that is not recorded yet soon
+ * sends more than it has started with, and must not be judged by that. So nothing is told while the stream goes on.
+ */
+static void take_copy(struct primary_watch *w, const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *holder,
+	const struct primary_attempt *a)
+{
+	uint32_t term = primary_record_term(r);
+	bool is_new_run = works(v, holder) && holder->start.run != progress_of(r, &holder->id).run;
+
+	if (w->follows && term == w->term_after && a->run == w->last.run &&
+		answer_is_standby(a->answer) && a->position.stored > w->last.position.stored)
+		w->copied = (struct primary_copy){term, a->position.stored};
+	if (is_new_run && a->answer == ANSWER_STANDBY)
+		w->copied = w->told;
+	if (a->answer == ANSWER_DETACHED || a->answer == ANSWER_BROKEN || !holder ||
+		holder->closed || holder->down)
+		w->told = w->copied;
+	w->follows = a->answer == ANSWER_STANDBY && a->position.is_log_copied && works(v, holder) &&
+		     !is_new_run;
+	/* Beside another primary, nobody knows which of them the standby follows. */
+	EACH_SERVER (s, v)
+		w->follows &= s == holder || !s->passes || s->down;
+}
+
+/*
+ * Returns whether `own` has the name's data at the attempt `last`, in whatever role. The last holder must have all that it
+ * had. Another server that neither passes nor streams is measured like a standby. One that lacks data must catch up.
+ */
+static enum primary_data judge_data(const struct primary_watch *w, const struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own)
+{
+	const struct primary_progress mine = known_progress(r, v, &own->id);
+	const struct primary_progress latest = progress_of(r, &r->progress.server);
+	const struct primary_server *holder = find_holder(r, v, NULL);
+	const struct position *now = &w->last.position;
+
+	if (v->any || v->n == 1)
+		return DATA_PRESUMED;
+	if (w->last.answer == ANSWER_PASSES && holder && holder == own)
+		return DATA_PRESUMED;
+	if (w->last.answer == ANSWER_PASSES &&
+		primary_standing(r, v, &own->id) == STANDING_LACKS_DATA)
+		return primary_has_data(r, v, own) ? DATA_PRESUMED : DATA_LACKING;
+	if (mine.run && (now->stored || now->applied))
+		return falls_short(&mine, now->stored, now->applied) ? DATA_LACKING : DATA_PRESUMED;
+	if (mine.run)
+		return w->data == DATA_PRESUMED && own->closed ? DATA_UNCHECKED : w->data;
+	if (w->data != DATA_LACKING) {
+		bool is_idle = w->last.answer == ANSWER_DETACHED || w->last.answer == ANSWER_BROKEN;
+
+		return is_idle && now->applied && now->applied < latest.earlier ? DATA_LACKING
+										: DATA_PRESUMED;
+	}
+	/* A new holder records its position a moment after it has taken the name. */
+	if (w->last.answer == ANSWER_PASSES || (holder && holder->start.run && !latest.run))
+		return DATA_LACKING;
+	if (now->applied && latest.applied)
+		return now->applied < latest.applied ? DATA_LACKING : DATA_PRESUMED;
+	return w->last.answer == ANSWER_STANDBY ? DATA_PRESUMED : DATA_LACKING;
+}
+
 void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own,
 	const struct primary_attempt *attempt)
@@ -252,9 +408,13 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 
 	if (!failed || attempt->socket != w->last.socket)
 		w->n_failed = w->n_beside = 0;
+	take_copy(w, r, v, holder, attempt);
 	w->last = *attempt;
+	w->data = judge_data(w, r, v, own);
 	w->term_before = w->term_after;
 	w->term_after = primary_record_term(r);
+	w->stored_before = w->stored_after;
+	w->stored_after = progress_of(r, &own->id).stored;
 	w->n_failed += failed;
 	w->n_beside = failed && beside ? w->n_beside + 1 : 0;
 	if (failed ? can_say_standby(w, r, own) : attempt->answer == ANSWER_UNSURE && !v->any)
@@ -271,12 +431,18 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	else if (beside && !holder->unwatched && ++w->n_doubled >= PRIMARY_PASSES_BESIDE &&
 		 !attempt->elected)
 		w->standby_socket = 0;
-	w->n_detached = attempt->answer == ANSWER_DETACHED && beside ? w->n_detached + 1 : 0;
+	/* A holder that waits for a standby takes no writes, so none is missed. */
+	if (attempt->answer == ANSWER_DETACHED && beside && !primary_awaits_standby(r, v))
+		w->n_detached++;
+	else
+		w->n_detached = 0;
 	if (attempt->answer == ANSWER_DETACHED)
 		w->behind |= w->n_detached >= PRIMARY_FAILURES ||
 			     primary_standing(r, v, &own->id) >= STANDING_LOST;
 	if (attempt->answer == ANSWER_STANDBY || attempt->answer == ANSWER_PASSES)
-		w->behind = false;
+		w->behind = attempt->answer == ANSWER_STANDBY && lags(w, r);
+	if (attempt->answer == ANSWER_PASSES)
+		w->passed = *attempt;
 }
 
 /* Returns the strength of the server's claim to be the next primary. Greater is better, and 0 means no claim. */
@@ -370,18 +536,88 @@ static bool note_database(struct primary_record *r, const struct primary_view *v
 	return true;
 }
 
-/*
- * Writes the bar of a holder with another database, so that it lasts if the standbys stop. When the recorded database is
- * back, the server has missed no write, and takes the name again unless another has a claim.
- */
-static bool bar_or_readmit(struct primary_record *r, const struct primary_view *v,
-	const struct primary_server *own, uint64_t wall)
+static bool mark_diverged(struct primary_record *r)
 {
+	struct primary_progress p = r->progress;
+
+	if (p.stored == PRIMARY_DIVERGED)
+		return false;
+	p.stored = PRIMARY_DIVERGED;
+	primary_record_set_progress(r, p);
+	return true;
+}
+
+/*
+ * Records how far the holder `own`, which passes, has come: in a new term or run, after a step back, and every
+ * PRIMARY_PROGRESS_EVERY while there are writes.
+ */
+static bool note_progress(struct primary_watch *w, struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
+{
+	const struct position *now = &w->last.position;
+	const struct primary_progress old = progress_of(r, &own->id);
+	struct primary_progress p = {own->id, .run = w->last.run, .stored = now->stored,
+		.applied = now->applied, .earlier = old.earlier <= now->applied ? old.earlier : 0};
+	bool is_same_run = old.term && p.run == old.run;
+
+	/* The view may be older than the attempt, and then nobody has judged this run yet. */
+	if (v->any || !(p.stored || p.applied) || p.run != own->start.run || !own->passes)
+		return false;
+	if (!w->noted || wall < w->noted)
+		w->noted = wall;
+	if (p.stored < old.stored) {
+		/* Within one run, only a machine that was restored with its memory goes back. But an attempt may be older
+		 * than the record, if another node has checked the server before. */
+		if (is_same_run && v->n > 1)
+			return p.stored && p.stored < w->stored_before && mark_diverged(r);
+		if (!v->waited) /* The news of another server may still come. */
+			return false;
+	} else if (is_same_run && p.applied >= old.applied) {
+		if (wall < w->noted + PRIMARY_PROGRESS_EVERY ||
+			(p.stored == old.stored && p.applied == old.earlier))
+			return false;
+		p.earlier = old.applied;
+	}
+	w->noted = wall;
+	primary_record_set_progress(r, p);
+	return true;
+}
+
+bool primary_note_last(
+	const struct primary_watch *w, struct primary_record *r, const struct service_key *own)
+{
+	struct primary_progress p = progress_of(r, own);
+
+	if (!p.run || p.run != w->passed.run || w->passed.position.stored <= p.stored)
+		return false;
+	p.stored = w->passed.position.stored;
+	primary_record_set_progress(r, p);
+	return true;
+}
+
+/*
+ * Writes the bar of a holder that lacks data, so that it lasts if the standbys stop. When the data is back, the server has
+ * missed no write, and takes the name again unless another has a claim.
+ */
+static bool bar_or_readmit(const struct primary_watch *w, struct primary_record *r,
+	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
+{
+	const struct position *now = &w->last.position;
+	const struct primary_progress known = known_progress(r, v, &own->id);
+
+	if (own->start.run && own->start.run != w->last.run)
+		return false; /* The view is older than the attempt. */
 	if (primary_record_standing(r, &own->id) == STANDING_HOLDS) {
+		if (known.stored > progress_of(r, &own->id).stored)
+			primary_record_set_progress(r, known);
 		primary_record_state(r, &own->id, true);
 		return true;
 	}
-	if (own->system_id != recorded_id(r) || !works(v, own) || v->cut_off)
+	/* Writes of its own have made up the difference, so after a restart the server would look complete. */
+	if (own->system_id == recorded_id(r) && started_short(r, v, own) &&
+		!falls_short(&known, now->stored, now->applied))
+		return mark_diverged(r);
+	if (!primary_has_data(r, v, own) || !works(v, own) || v->cut_off)
 		return false;
 	EACH_SERVER (s, v)
 		if (rank_of(r, v, s) > 0)
@@ -408,19 +644,25 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 	if (!v->heard)
 		return false;
 	w->saw_holder |= works(v, holder);
+	/* A holder that has stopped passing may come back with less. */
+	if (standing == STANDING_HOLDS && !(own->passes && w->last.answer == ANSWER_PASSES) &&
+		primary_note_last(w, r, &own->id))
+		return true;
 	if (!v->any && is_standby(w, r, own))
 		return note_standby(w, r, v, own, wall);
 	if (w->last.answer != ANSWER_PASSES)
 		return false;
-	if (standing == STANDING_OTHER_DATABASE)
-		return bar_or_readmit(r, v, own, wall);
+	if (standing == STANDING_LACKS_DATA)
+		return bar_or_readmit(w, r, v, own, wall);
 	if (standing == STANDING_HOLDS && !has_conflict(r, v)) {
+		bool wrote = note_database(r, v, own, wall);
+
 		/*
 		 * Remember the primary's listening socket. If its host gets a new address, it looks like a new server;
 		 * the unchanged socket then shows that it has not restarted.
 		 */
 		w->standby_socket = w->last.socket;
-		return note_database(r, v, own, wall);
+		return note_progress(w, r, v, own, wall) || wrote;
 	}
 	if (restarted && (works(v, holder) || (can_say_standby(w, r, own) && !w->last.elected))) {
 		primary_record_state(r, &own->id, true);

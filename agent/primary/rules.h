@@ -7,8 +7,10 @@
  *
  * - Every node sends to the holder of the record while that passes, and otherwise to nobody: primary_decide().
  * - Only a server's own node writes about it: that it takes the name, is barred, or has been a standby: primary_step().
- * - A holder that shows another database than the record's is barred, if some server still has the record's. It takes
- *   the name again when that database is back, unless another server was promoted.
+ * - The record says which data the name has had, and a server that lacks it gets no connections. A holder that comes back
+ *   without it is barred, if another server may have it. It takes the name again when the data is back, unless another
+ *   server was promoted. What a standby has copied from it counts, too. A standby that lacks what the holder had
+ *   a minute ago is `behind`.
  * - An operator gives the name with primary_record_give(). That is the way out wherever vipd cannot know.
  *
  * They promise that the name never goes back to a barred server, and that nodes which have heard the same use the same server.
@@ -17,6 +19,7 @@
 #include "agent/primary/record.h"
 #include "agent/readiness/judge.h"
 #include "agent/sources/services/attempt.h"
+#include "agent/table/notes.h"
 
 /* After its start, a node waits at most this long for the other nodes and for the holder. A host boots in less time. */
 #define PRIMARY_WAIT (30 * NSEC_PER_SEC)
@@ -31,12 +34,18 @@
 /* After this many seconds, a standby has noticed that its primary's host is dead. PostgreSQL, Redis and MariaDB need 60
  * s. */
 #define PRIMARY_NOTICED_AFTER 70
+/* The holder's position goes into the record after this many seconds, and a standby has as long again to reach it. That is
+ * twice the time for which a query may hold up a standby of PostgreSQL, and for which Linux keeps a write from the disk. */
+#define PRIMARY_PROGRESS_EVERY 60
+/* A stop and a start of a database add less than this to its log. */
+#define PRIMARY_RESTART_BYTES (UINT64_C(1) << 20)
 
 /* A server, as this node knows it now. */
 struct primary_server {
 	struct service_key id;
-	bool passes; /* The server's check passes, and its port is not known to be closed. */
-	bool closed; /* The server's port is closed. */
+	bool passes;  /* The server's check passes, and its port is not known to be closed. */
+	bool closed;  /* The server's port is closed. */
+	bool streams; /* The server is a standby that receives data. */
 	/* The server listens, and is not known to follow another server as a standby. */
 	bool adrift;
 	/* The server still counts as passing, but its last check has failed or is slow. */
@@ -55,6 +64,8 @@ struct primary_server {
 	bool old;
 	uint32_t reign;
 	uint64_t system_id; /* The identifier of the server's database; 0 if it is not known. */
+	struct primary_start start;
+	struct primary_copy copied;
 };
 
 struct primary_view {
@@ -64,6 +75,8 @@ struct primary_view {
 	bool heard;   /* This node may trust its records: primary_has_heard() has returned true. */
 	bool waited;  /* This vipd has run for PRIMARY_WAIT. */
 	bool cut_off; /* This node reaches too few other nodes to tell which of them are down. */
+	/* The holder's port was closed while its vipd did not answer, and nobody has accepted it since. */
+	bool restarted_unchecked;
 };
 
 /* Returns whether a node that has just started may trust its records. `compared` says that it has got all records of
@@ -113,6 +126,14 @@ enum primary_standing primary_standing(
 const struct primary_server *primary_find_database(
 	const struct primary_record *r, const struct primary_view *v);
 
+/* Returns whether the server shows the database that the record has for its latest term, and has started with all its
+ * recorded writes. */
+bool primary_has_data(const struct primary_record *r, const struct primary_view *v,
+	const struct primary_server *s);
+
+/* Returns whether the holder must wait for its vipd or for a standby: it has restarted unchecked, and none streams. */
+bool primary_awaits_standby(const struct primary_record *r, const struct primary_view *v);
+
 /* ---- what a server's own node does ---- */
 
 /* The result of one run of a server's check. */
@@ -125,13 +146,20 @@ struct primary_attempt {
 	bool passed_before; /* The server has passed at some time since its host booted. */
 	/* The check asks a failover tool, so a pass means that the tool has chosen this server. */
 	bool elected;
-	bool late; /* The check was slow: it took ATTEMPT_PROMPT or longer. */
+	bool late;    /* The check was slow: it took ATTEMPT_PROMPT or longer. */
+	uint64_t run; /* The run that the server has told, as in struct primary_start; or 0. */
+	struct position position;
 };
 
-/* What a node remembers about the checks of its own server. When vipd starts, all fields are zero except `behind`, and
- * `standby_socket`, which lasts until a reboot. */
+/* What a node remembers about the checks of its own server. When vipd starts, all fields are zero except `behind`,
+ * `data`, the copies, and `standby_socket`, which lasts until a reboot. */
 struct primary_watch {
 	struct primary_attempt last;
+	struct primary_attempt passed; /* The last attempt that has passed. */
+	/* When this node last recorded the holder's position `applied`, in seconds since 1970; 0 if it has not. */
+	uint64_t noted;
+	/* The record's position `stored` before the attempt `last`, and at its end. */
+	uint64_t stored_before, stored_after;
 	/* The record's term before the attempt `last`, and at its end. */
 	uint32_t term_before, term_after;
 	/* How many attempts in a row have failed while the same socket listened. */
@@ -148,19 +176,30 @@ struct primary_watch {
 	 * not restarted since. */
 	uint64_t standby_socket;
 	bool saw_holder; /* This node has seen another server pass as the holder. */
-	/* The server has missed writes of the holder, and has not followed a primary since. */
+	/* The server has missed writes of the holder, and has not caught up since. */
 	bool behind;
+	enum primary_data data;
+	/* At the attempt `last`, the server streamed from the holder of the term `term_after`. */
+	bool follows;
+	/* What the server has copied from a holder. The other nodes learn that only when the stream or the holder ends,
+	 * since it changes with each write; `told` is what they have learned. */
+	struct primary_copy copied, told;
 };
 
 /* Adds an attempt to the watch. Call it once for each attempt, before primary_step(). */
 void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own,
 	const struct primary_attempt *attempt);
-/* Writes into the record that this node's server `own` takes the name, is barred, or is free again, or which database
- * it serves, if one of these is due. Call it whenever an argument may have changed. `wall` is in seconds since 1970.
+/* Writes into the record that this node's server `own` takes the name, is barred, or is free again, or which data
+ * it has, if one of these is due. Call it whenever an argument may have changed. `wall` is in seconds since 1970.
  * Returns whether the record has changed. */
 bool primary_step(struct primary_watch *w, struct primary_record *r, const struct primary_view *v,
 	const struct primary_server *own, uint64_t wall);
+
+/* Records the position of the last passed check of this node's server `own`, if that is the holder. Call it when vipd
+ * stops. Returns whether the record has changed. */
+bool primary_note_last(
+	const struct primary_watch *w, struct primary_record *r, const struct service_key *own);
 
 /* Returns whether the server's check has told no role for a while, so that vipd would miss a promotion or a
  * demotion. */

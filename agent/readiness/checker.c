@@ -26,6 +26,12 @@
  * opening and closing leave time for other work. */
 #define REST_MAX (100 * NSEC_PER_MSEC)
 
+/* Backends on other nodes that nobody reports. Several may have one port. */
+struct untold {
+	size_t n;
+	struct listener *list;
+};
+
 struct checker {
 	struct cluster *cluster;
 	struct facts *facts;
@@ -55,6 +61,7 @@ struct checker {
 	bool starting, lacking; /* no table before this one had the services; nor has this one */
 	bool crowded; /* this node has more than WATCHED_MAX */
 	struct probes *probes;
+	struct untold untold; /* The backends that are probed, sorted by listener_cmp(). */
 	struct ports probed;
 	size_t n_backends; /* of the table */
 	size_t n_nodes;    /* agents of the table */
@@ -70,7 +77,8 @@ struct checker {
 
 struct judge_options checker_judge_options(const struct config *config)
 {
-	struct judge_options o = {.ports_ignored = !config->check_listening};
+	struct judge_options o = {
+		.ports_ignored = !config->check_listening, .drain_timeout = config->drain_timeout};
 
 	if (strcmp(config->eject_failing, "no") == 0)
 		o.eject = EJECT_NO;
@@ -530,11 +538,6 @@ static void watch_own(struct checker *c)
 
 /* --- others', where nobody speaks for them ---------------------------------- */
 
-struct untold {
-	size_t n;
-	struct listener *list;
-};
-
 static void add_untold(void *untold, const struct vip *vip, const struct vip_backend *b)
 {
 	struct untold *u = untold;
@@ -545,13 +548,37 @@ static void add_untold(void *untold, const struct vip *vip, const struct vip_bac
 		.task = listener_task(b->task)};
 }
 
+static int cmp_listener(const void *a, const void *b)
+{
+	return listener_cmp(a, b);
+}
+
+/* Returns what the probe of the backend's port has found, or NULL. */
+static const struct listener *find_result(const struct checker *c, const struct listener *backend)
+{
+	size_t n;
+	const struct listener *results = probes_list(c->probes, &n);
+
+	return array_find(results, n, sizeof(*results), backend, cmp_listener);
+}
+
+/* A port has one probe, whose result counts for all backends at that port. */
 static void take_probed(struct checker *c)
 {
 	nsec_t now = now_ns();
-	size_t n;
-	const struct listener *list = probes_list(c->probes, &n);
-	struct ports ports = ports_of(list, n, &c->probed);
+	size_t n = 0;
+	AUTO_FREE struct listener *list = xcalloc(c->untold.n + 1, sizeof(*list));
+	struct ports ports;
 
+	for (size_t i = 0; i < c->untold.n; i++) {
+		const struct listener *result = find_result(c, &c->untold.list[i]);
+
+		if (!result)
+			continue;
+		list[n] = *result;
+		list[n++].task = c->untold.list[i].task;
+	}
+	ports = ports_of(list, n, &c->probed);
 	ports_done(&c->probed);
 	c->probed = ports;
 	readiness_set_probed(c->readiness, ports.words, ports.n, now);
@@ -579,6 +606,25 @@ static bool is_far(void *userdata, const struct ip_addr *address)
 	return cluster_is_far(c->cluster, address);
 }
 
+/* Probes each port of c->untold once. A probe with another task starts anew, so it keeps its task for as long as any
+ * backend stays that has its result. */
+static void watch_untold(struct checker *c)
+{
+	size_t n = 0;
+	AUTO_FREE struct listener *list = xcalloc(c->untold.n + 1, sizeof(*list));
+
+	for (size_t i = 0; i < c->untold.n; i++) {
+		const struct listener *b = &c->untold.list[i], *result = find_result(c, b);
+		const struct port_word key = {b->address, b->port, b->protocol, .task = b->task};
+
+		if (n == 0 || listener_cmp(&list[n - 1], b) != 0)
+			list[n++] = *b;
+		if (result && ports_find(&c->probed, &key))
+			list[n - 1].task = result->task;
+	}
+	probes_watch(c->probes, list, n, c->n_nodes);
+}
+
 /* On an unreachable agent only a probe shows that a task has ended. */
 static void choose_probed(struct checker *c)
 {
@@ -589,8 +635,11 @@ static void choose_probed(struct checker *c)
 		u.n = 0;
 		readiness_each_untold_of(c->readiness, c->in_use, c->n_in_use, add_untold, &u);
 	}
-	probes_watch(c->probes, u.list, u.n, c->n_nodes);
-	free(u.list);
+	if (u.n)
+		qsort(u.list, u.n, sizeof(*u.list), cmp_listener);
+	free(c->untold.list);
+	c->untold = u;
+	watch_untold(c);
 	if (c->probed.n > 0)
 		take_probed(c); /* old results are not valid any more */
 }
@@ -826,6 +875,7 @@ struct checker *checker_free(struct checker *c)
 	sd_event_source_disable_unref(c->results);
 	ports_done(&c->own);
 	ports_done(&c->probed);
+	free(c->untold.list);
 	free(c->in_use);
 	free(c->watched);
 	free(c->checks);

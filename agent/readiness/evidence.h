@@ -123,7 +123,8 @@ struct judge_options {
 		/* REASONS_FAILING are not even shown. */
 		EJECT_NO
 	} eject;
-	bool has_ipv4; /* This node has an IPv4 address. */
+	bool has_ipv4;        /* This node has an IPv4 address. */
+	nsec_t drain_timeout; /* A sick backend keeps its connections for this long. */
 };
 
 /* Returns the reasons that the settings waive: they are shown, but have no effect. */
@@ -151,5 +152,5 @@ static inline bool evidence_takes_part(
 	const struct evidence *e, const struct vip_backend *b, const struct judge_options *o)
 {
 	return evidence_task_health(e, b) == WEIGHT_HEALTHY && !b->refused && !e->forced &&
-	       !(e->findings & REASON_MAPPED & ~judge_options_waive(o));
+	       !(e->findings & (REASON_MAPPED | REASON_NO_PRIMARY) & ~judge_options_waive(o));
 }

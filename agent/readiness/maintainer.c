@@ -24,6 +24,10 @@
 #define UNSAVED_MAX 300
 /* Who has ordered the drain of a goodbye. Operators are named USER@HOST. */
 #define BY_SHUTDOWN "shutdown"
+/* `vipctl withdraw` drains a service, removes it, and lets its program stop. Other nodes may take longer to remove the backend
+ * than to end its drain, so that drain lingers for this many microseconds. */
+#define BY_WITHDRAW "withdraw"
+#define LINGER_US 1000000
 
 /* A request to another node that has not been fulfilled yet. */
 struct pending {
@@ -256,6 +260,16 @@ static bool is_over(const struct drained *before, const struct drained *now)
 	return before->address.family && !before->lasting && before->seen && !now->seen;
 }
 
+/* Returns whether the drain stays. One that lingers ends at once if its service is offered again. */
+static bool stays(const struct drained *before, struct drained *now)
+{
+	if (!is_over(before, now))
+		return !(now->lingers && now->seen);
+	now->lingers = true;
+	now->until = wall_us() + LINGER_US;
+	return strcmp(now->by, BY_WITHDRAW) == 0;
+}
+
 void maintainer_table_changed(struct maintainer *m)
 {
 	struct drained_list old = maintenance_get(m->maintenance, MAINTENANCE_SELF), list = old;
@@ -271,8 +285,9 @@ void maintainer_table_changed(struct maintainer *m)
 	for (size_t i = 0; i < m->node->n_own; i++)
 		readiness_each_backend(checker_readiness(m->checker), &m->node->own[i], see, &list);
 	for (size_t i = 0; i < old.n; i++) {
-		news |= list.list[i].lasting != old.list[i].lasting;
-		if (!is_over(&old.list[i], &list.list[i]))
+		news |= list.list[i].lasting != old.list[i].lasting ||
+			is_over(&old.list[i], &list.list[i]);
+		if (stays(&old.list[i], &list.list[i]))
 			list.list[n++] = list.list[i];
 	}
 	list.n = n;
@@ -547,17 +562,30 @@ void maintainer_request(struct maintainer *m, const struct maintainer_request *r
 
 /* --- life ------------------------------------------------------------------ */
 
+/* Counts this node's drains, without those that only linger. */
+static size_t count_ordered(const struct maintainer *m)
+{
+	struct drained_list own = maintenance_get(m->maintenance, MAINTENANCE_SELF);
+	size_t n = 0;
+
+	for (size_t i = 0; i < own.n; i++)
+		n += !own.list[i].lingers;
+	return n;
+}
+
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct maintainer *m = userdata;
-	size_t n_own;
+	size_t n_own, n_ordered;
 
 	finish_late(m, now_ns());
 	take_requests(m, now_ns());
 	n_own = maintenance_get(m->maintenance, MAINTENANCE_SELF).n;
+	n_ordered = count_ordered(m);
 	if (maintenance_expire(m->maintenance, wall_us())) {
-		if (maintenance_get(m->maintenance, MAINTENANCE_SELF).n < n_own) {
+		if (count_ordered(m) < n_ordered)
 			log_notice("a drain on this node has ended after its time (--for)");
+		if (maintenance_get(m->maintenance, MAINTENANCE_SELF).n < n_own) {
 			save(m);
 			tell_others(m);
 		}

@@ -43,6 +43,9 @@ const struct drained *readiness_drained(const struct readiness *r, const struct 
 /* Sets evidence.role for the backends of a VIP with the option `primary`. Without one, none gets connections. */
 struct role_finder {
 	void (*assign)(void *userdata, const struct vip *vip, struct evidence *evidence);
+	/* For a VIP with backups, such as a database's name for reads: adds the finding REASON_NO_PRIMARY to a backup that is
+	 * another name's primary, and may lack its data. */
+	void (*withhold)(void *userdata, const struct vip *vip, struct evidence *evidence);
 	void *userdata;
 };
 void readiness_set_roles(struct readiness *r, const struct role_finder *finder);

@@ -27,6 +27,7 @@ struct vip_options vip_options_of(const struct vip *vip)
 			all.prefer = (enum prefer)o->prefer;
 		}
 		all.primary |= o->primary != PRIMARY_NO;
+		all.backup |= o->backup;
 		all.affinity |= o->affinity;
 		all.prefer = MIN(all.prefer, (enum prefer)o->prefer);
 		if (o->primary != first->primary)

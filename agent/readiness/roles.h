@@ -7,6 +7,7 @@
 /* The options that hold for a VIP as a whole. Where its backends disagree, the safe side counts. */
 struct vip_options {
 	bool primary;  /* At least one backend has the option `primary`. */
+	bool backup;   /* At least one backend has the option `backup`. */
 	bool affinity; /* At least one backend has the option `affinity`. */
 	/* The option `prefer` keeps clients on their own host or in their zone. This is the least strict value that a
 	 * backend has. */

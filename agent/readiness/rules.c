@@ -81,6 +81,14 @@ nsec_t rules_count_silence(struct backend_record *b, struct silence_facts facts,
 	return now < cut_at ? cut_at : UINT64_MAX;
 }
 
+nsec_t rules_count_sickness(struct backend_record *b, bool counts, nsec_t timeout, nsec_t now)
+{
+	counts &= b->state == BACKEND_UNHEALTHY;
+	b->sick_since = counts ? b->sick_since ?: now : 0;
+	b->cut_as_sick = counts && now >= b->sick_since + timeout;
+	return counts && !b->cut_as_sick ? b->sick_since + timeout : UINT64_MAX;
+}
+
 /* ---- 3. New connections go to the backends with the best rank. ---- */
 
 struct rank rules_rank(const struct backend_record *b, struct traits traits)

@@ -45,10 +45,13 @@ enum backend_state {
 struct backend_record {
 	/* Since when the backend's silence has counted by rule 2; 0 if it does not count. */
 	nsec_t missed_since;
+	/* Since when the backend has been sick while another one works; 0 if that is not so. */
+	nsec_t sick_since;
 	uint8_t state; /* A value of enum backend_state. */
 	bool silent;   /* The last news was NEWS_SILENT. */
 	/* The backend's open connections are to be ended, unless it still has the best rank. */
 	bool cut;
+	bool cut_as_sick; /* The same, because it has been sick for too long. */
 };
 
 /* What is known of a backend when this vipd first sees it. */
@@ -79,6 +82,11 @@ struct silence_facts {
 /* Applies rule 2: a silence that counts for long enough makes the backend absent, and later sets `cut`. Call it after
  * rule 1, when the facts change, and at the time that it returns (UINT64_MAX means never). */
 nsec_t rules_count_silence(struct backend_record *b, struct silence_facts facts, nsec_t now);
+
+/* A backend is sick if it fails its check by its own word (notes.h). Its clients keep one connection for all their calls, so
+ * they move only when that ends. This sets `cut_as_sick` once it has been sick for `timeout` while another backend has worked.
+ * `counts` says that both hold now. Call it as rules_count_silence(). */
+nsec_t rules_count_sickness(struct backend_record *b, bool counts, nsec_t timeout, nsec_t now);
 
 /* What rule 3 needs to know beside the record. */
 struct traits {

@@ -22,7 +22,9 @@ static bool words_equal(const struct primary_words *a, const struct primary_word
 	return a->shaky == b->shaky && a->standby == b->standby && a->reign == b->reign &&
 	       a->behind == b->behind && a->astray == b->astray && a->replaced == b->replaced &&
 	       a->unclear == b->unclear && a->full == b->full && a->old == b->old &&
-	       a->system_id == b->system_id;
+	       a->system_id == b->system_id && a->detached == b->detached && a->data == b->data &&
+	       primary_copy_equal(&a->copied, &b->copied) &&
+	       memcmp(&a->start, &b->start, sizeof(a->start)) == 0;
 }
 
 bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
@@ -32,8 +34,8 @@ bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
 	a = notes_or_none(a);
 	b = notes_or_none(b);
 	return words_equal(&a->primary, &b->primary) && a->orphaned == b->orphaned &&
-	       a->is_ipv6_spare == b->is_ipv6_spare && a->stale == b->stale &&
-	       container_port_equal(&a->container, &b->container) &&
+	       a->is_ipv6_spare == b->is_ipv6_spare && a->stale == b->stale && a->sick == b->sick &&
+	       a->crashed == b->crashed && container_port_equal(&a->container, &b->container) &&
 	       origin_equal(&a->origin, &b->origin);
 }
 

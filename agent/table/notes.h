@@ -15,13 +15,39 @@ struct container_port {
 };
 bool container_port_equal(const struct container_port *a, const struct container_port *b);
 
+/* The data with which a database server has started. All fields are zero if its check does not tell that. */
+struct primary_start {
+	uint64_t run; /* An id that changes with each start of the server. */
+	/* The server's position (sources/services/position.h) when it first passed in that run. */
+	uint64_t stored, applied;
+};
+
+/* How much of the holder's log a standby has copied. That proves that the holder has had it. */
+struct primary_copy {
+	uint32_t term; /* The holder's term; 0 if nothing is known. */
+	uint64_t stored;
+};
+
+static inline bool primary_copy_equal(const struct primary_copy *a, const struct primary_copy *b)
+{
+	return a->term == b->term && a->stored == b->stored;
+}
+
+/* Whether a server has the data that the name has had. Only with DATA_PRESUMED does it get reads. */
+enum primary_data {
+	DATA_PRESUMED,
+	DATA_UNCHECKED, /* The holder has stopped, and no check has read its position since. */
+	DATA_LACKING,
+};
+
 /* What a node tells the others about its server with the option `primary`. The holder is the server that has the name
  * now. */
 struct primary_words {
 	/* The server's last check has failed, but not often enough to count yet; or the check is slow. */
 	bool shaky;
-	bool standby; /* The server's last check has answered "standby". */
-	/* The server has missed writes of the holder, and has not followed a primary since. */
+	bool standby;  /* The server's last check has answered "standby". */
+	bool detached; /* That standby receives nothing. */
+	/* The server has missed writes of the holder, and has not caught up since. */
 	bool behind;
 	bool unclear; /* The server's check has told no role for a while. */
 	bool full;    /* The server has had no free connection slot for PRIMARY_FULL_AFTER. */
@@ -36,6 +62,10 @@ struct primary_words {
 	/* PostgreSQL's system identifier, which a primary shares with its standbys, and with no database that was made
 	 * anew. It is 0 if the check tells none. */
 	uint64_t system_id;
+	struct primary_start
+		start; /* The start is that of the last run in which the server has passed. */
+	struct primary_copy copied; /* What the server had when it last lost touch with a holder. */
+	enum primary_data data;
 };
 
 /* A struct of zeros means that the backend has no notes. */
@@ -43,6 +73,10 @@ struct backend_notes {
 	struct primary_words primary;
 	/* Clients that have IPv4 are not sent to the service's IPv6 address; see node.is_address6_spare. */
 	bool is_ipv6_spare;
+	/* The check fails, and the server itself has said that it does not serve. Only a check by gRPC tells that. */
+	bool sick;
+	/* The backend's container or unit has crashed; origin.objection says how. */
+	bool crashed;
 	/* The next three fields are not sent to other nodes. */
 	/* The backend is on another machine than the node that offers it, and that node is down. */
 	bool orphaned;

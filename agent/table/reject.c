@@ -43,7 +43,7 @@ static void keep(struct reject_list *l, const struct rejection *r, const char *d
 	l->list[l->n++] =
 		(struct rejection){r->reason, keep_text(l, r->task), keep_text(l, r->framework),
 			keep_text(l, r->key), keep_text(l, r->value), keep_text(l, detail),
-			r->fix ? keep_text(l, r->fix) : NULL};
+			r->fix ? keep_text(l, r->fix) : NULL, r->closes};
 }
 
 void reject_add(struct reject_list *l, const struct rejection *what, const char *format, ...)

@@ -4,6 +4,7 @@
  * The list of what was left out of a document or a table, while it grows. All are counted,
  * the first REJECTIONS_KEPT keep their texts, cut at REJECT_TEXT_MAX bytes.
  */
+#include <stdbool.h>
 #include <stddef.h>
 
 struct arena;
@@ -37,6 +38,7 @@ struct rejection {
 	const char *task, *framework, *key, *value; /* "" where it does not apply */
 	const char *detail; /* a sentence for people: "port 99999 is out of range" */
 	const char *fix;    /* what to do; NULL: it follows from the reason */
+	bool closes;        /* It is a public router, so a host is down unless others serve it. */
 };
 
 /* At most this many rejections are kept with their texts; all are counted. */

@@ -23,6 +23,8 @@ static const struct {
 	[ROUTER_OK] = {"", "", ""},
 	[ROUTER_RULE] = {"rule", "has %s, which vipd cannot follow",
 		"use only Host(`NAME`) and PathPrefix(`/PATH`), with && and ||, " ON_TRAEFIK},
+	[ROUTER_CONDITION] = {"condition", "has %s, which vipd cannot follow",
+		"give these clients a host name or a path of their own, " ON_TRAEFIK},
 	[ROUTER_NO_RULE] = {"no-rule", "is missing",
 		"add a rule such as Host(`shop.example.com`); vipd has no default rule"},
 	[ROUTER_UNKNOWN] = {"unknown", "is not known to vipd, and may restrict access",
@@ -159,6 +161,12 @@ struct router_verdict router_judge(const struct router *r, const struct router_p
 	struct router_verdict v = {r->tls ? schemes & ROUTER_HTTPS : schemes, r->fault,
 		!reached || (lacks_port && !is_guarded)};
 
+	/* Traefik gives requests without the condition to the other routers, so this one protects nothing. But a router
+	 * for HTTPS alone may, if the entry point redirects all HTTP. So that one counts where no other has HTTPS. */
+	if (r->fault == ROUTER_CONDITION && !find_middleware(r, policy))
+		return (struct router_verdict){
+			reached && v.schemes == ROUTER_HTTPS ? ROUTER_HTTPS : 0, r->fault, true,
+			true};
 	if (is_faulty)
 		return v;
 	if (!reached || !v.schemes)
@@ -204,7 +212,8 @@ static const char *printable(struct arena *arena, const char *text)
 struct rejection router_explain(
 	struct arena *arena, const struct router *r, const struct router_policy *policy)
 {
-	enum router_fault fault = router_judge(r, policy).fault;
+	const struct router_verdict v = router_judge(r, policy);
+	enum router_fault fault = v.fault;
 	const char *label = r->label, *about = r->about, *why = faults[fault].why;
 	const char *gap = strstr(why, "%s"), *routes = "";
 
@@ -227,11 +236,15 @@ struct rejection router_explain(
 		routes = arena_printf(arena, "%s%s%s", routes, i ? " " : "", r->routes[i]);
 	return (struct rejection){.reason = REJECT_ROUTER,
 		.key = printable(arena, label),
-		.value = r->n_routes || fault != ROUTER_RULE ? routes : ROUTER_ANY_HOST,
+		.value = r->n_routes || (fault != ROUTER_RULE && fault != ROUTER_CONDITION)
+				 ? routes
+				 : ROUTER_ANY_HOST,
 		.detail = printable(
 			arena, arena_printf(arena, "router %.60s is left out: this label %s",
 				       r->name, why)),
-		.fix = faults[fault].fix};
+		.fix = faults[fault].fix,
+		.closes = v.yields ? schemes_of(r, policy) != 0
+				   : v.schemes && !v.is_weak && !router_is_open(v)};
 }
 
 /* ---- the text that nodes exchange ---- */

@@ -25,6 +25,8 @@ enum router_fault {
 	ROUTER_OK,
 	/* The faults from here on are in the router's labels. */
 	ROUTER_RULE,
+	/* The only fault is a condition in the rule, such as a header (traefik_rule.h). */
+	ROUTER_CONDITION,
 	ROUTER_NO_RULE,
 	ROUTER_UNKNOWN,
 	ROUTER_UNSUPPORTED,
@@ -103,6 +105,8 @@ struct router_verdict {
 	enum router_fault fault;
 	/* The router is left out, and loses against a published router of equal priority. */
 	bool is_weak;
+	/* The router is left out, and loses against any other, whatever their priorities. */
+	bool yields;
 };
 struct router_verdict router_judge(const struct router *r, const struct router_policy *policy);
 

@@ -56,8 +56,8 @@ static const struct key {
 	{TOP, "docker.allownonrunning"},
 	{TOP, "swarm.*"},
 	{TOP, "marathon.ipaddressidx"},
-	{TOP, "nomad.canary", "false"},
-	{TOP, "consulcatalog.canary", "false"},
+	{TOP, "nomad.canary"},
+	{TOP, "consulcatalog.canary"},
 	{TOP, "consulcatalog.connect", "false"},
 	{TOP, "tls.stores.*"},
 	{TOP, "tcp.services.*"},
@@ -443,7 +443,8 @@ static struct traefik_rule take_rule(
 		}
 	rule = section == ROUTER ? traefik_rule_read(g->arena, text)
 				 : traefik_rule_read_old(g->arena, text);
-	if (rule.inexact)
+	/* A conditional router gets its fault last, in read_routers(), because any other fault closes its routes. */
+	if (rule.inexact && !rule.is_conditional)
 		traefik_refuse(r, ROUTER_RULE, e->label->key, rule.inexact);
 	return rule;
 }
@@ -575,6 +576,9 @@ static struct traefik_routers read_routers(const struct reading *g)
 	}
 	for (size_t i = 0; i < all.n; i++) {
 		take_common_faults(g, &all.list[i].router, is_new);
+		if (rules[i].is_conditional)
+			traefik_refuse(
+				&all.list[i].router, ROUTER_CONDITION, NULL, rules[i].inexact);
 		fits &= set_routes(g->arena, &all.list[i].router, &rules[i], &hosts, &left);
 	}
 	if (!fits)

@@ -99,7 +99,9 @@ static struct set both(struct parser *p, struct set a, struct set b)
 		if (both_hosts(x->host, y->host) &&
 			(str_starts_with(x->path, y->path) || str_starts_with(y->path, x->path)))
 			s.routes[s.n++] = (struct traefik_route){both_hosts(x->host, y->host),
-				str_starts_with(x->path, y->path) ? x->path : y->path};
+				str_starts_with(x->path, y->path) ? x->path : y->path,
+				x->has_condition || y->has_condition,
+				x->asks_address || y->asks_address};
 	}
 	return s;
 }
@@ -164,8 +166,23 @@ static struct set match_prefix(struct parser *p, char *path)
 	return one(p, "*", path);
 }
 
+/* Method, Path and PathRegexp are no such conditions: they choose what is asked for, so a router with them can keep those
+ * requests from another router's servers. */
+static bool is_condition(const char *matcher)
+{
+	static const char *const names[] = {"Header", "Headers", "HeaderRegexp", "HeadersRegexp",
+		"Query", "QueryRegexp", "ClientIP"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcasecmp(matcher, names[i]) == 0)
+			return true;
+	return false;
+}
+
 static struct set match(struct parser *p, const char *name, char *argument)
 {
+	struct set s;
+
 	if (strcasecmp(name, "Host") == 0 || strcasecmp(name, "HostHeader") == 0)
 		return match_host(p, argument);
 	if (strcasecmp(name, "PathPrefix") == 0)
@@ -176,7 +193,10 @@ static struct set match(struct parser *p, const char *name, char *argument)
 	if (strcasecmp(name, "Path") == 0 || strcasecmp(name, "PathStrip") == 0 ||
 		strcasecmp(name, "PathPrefixStrip") == 0)
 		return match_prefix(p, argument);
-	return everything(p, name);
+	s = everything(p, name);
+	s.routes->has_condition = is_condition(name);
+	s.routes->asks_address = strcasecmp(name, "ClientIP") == 0;
+	return s;
 }
 
 /* ---- the syntax since version 2 ---- */
@@ -272,6 +292,8 @@ static struct set read_either(struct parser *p)
 
 static struct traefik_rule finish(struct parser *p, struct set s)
 {
+	size_t n_conditions = 0;
+
 	if (p->lost)
 		s = one(p, "*", "/");
 	if (!s.n)
@@ -279,7 +301,11 @@ static struct traefik_rule finish(struct parser *p, struct set s)
 	for (size_t i = 0; i < s.n; i++)
 		if (*s.routes[i].host == '*')
 			note_inexact(p, "a path without a Host");
-	return (struct traefik_rule){s.n, s.routes, p->inexact, p->vague};
+	for (size_t i = 0; i < s.n; i++)
+		n_conditions += s.routes[i].has_condition &&
+				(!s.routes[i].asks_address || strcmp(s.routes[i].path, "/") == 0);
+	return (struct traefik_rule){
+		s.n, s.routes, p->inexact, p->vague, s.n && n_conditions == s.n};
 }
 
 struct traefik_rule traefik_rule_read(struct arena *arena, const char *text)

@@ -16,6 +16,10 @@ struct traefik_route {
 	 * all. */
 	const char *host;
 	const char *path;
+	/* The rule also asks for a header, a query or a client's address. Requests without it go to other routers. */
+	bool has_condition;
+	/* It asks for a client's address. No visitor can avoid that, so with a path it may keep visitors from that path. */
+	bool asks_address;
 };
 
 struct traefik_rule {
@@ -23,7 +27,8 @@ struct traefik_rule {
 	struct traefik_route *routes;
 	/* The first part of the rule that routes cannot express, such as "ClientIP"; NULL if they are exact. */
 	const char *inexact;
-	bool is_vague; /* The rule may match far fewer requests than its routes, or none. */
+	bool is_vague;       /* The rule may match far fewer requests than its routes, or none. */
+	bool is_conditional; /* It has routes, and each of them has a condition. */
 };
 
 /* Returns whether `host` matches `pattern`, which is the host of a route. */

@@ -19,6 +19,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import statistics
 import subprocess
 import sys
@@ -28,6 +29,7 @@ import guest
 
 sys.path.insert(0, str(guest.REPO / "tests" / "lib"))
 from cluster import Cluster, Node, has_iptables, ip, wait_until  # noqa: E402
+from namespace import inside  # noqa: E402
 from paper import Backend, Paper  # noqa: E402
 
 PORT = 5000
@@ -87,6 +89,8 @@ iptables -t nat -A POSTROUTING -m mark --mark 0x4000/0x4000 -j MASQUERADE
 TARGETS = [
     ("VIP", "bare IPVS", 0.97),
     ("direct, beside vipd", "direct", 0.97),
+    ("VIP", "VIP, dns_catch = no", 0.98),
+    ("direct, beside vipd", "direct, dns_catch = no", 0.98),
     ("protected VIP", "IPVS as kube-proxy", 1),
     ("container, VIP", "container, nftables", 0.88),
     ("own container", "own container, by proxy", 1.3),
@@ -219,7 +223,7 @@ def publish(node, container, program):
 def prepare(cluster, arguments):
     """The server, and the ways to it: {name: (the client's node, its target)}."""
     server, direct, bare, vip, haproxy, vip_host, vip_container, nft_host, nft_container, *more = cluster.nodes
-    protected, kube, docker_host, docker_container, shared_host, shared_container, sticky = more
+    protected, kube, docker_host, docker_container, shared_host, shared_container, sticky, uncaught = more
     ip([f"addr add {b}/24 dev eth0" for b in BACKENDS + [OTHER]], server.netns)
     server.spawn("server", [arguments.program, "serve", PORT])
     for node in cluster.nodes:
@@ -240,6 +244,9 @@ def prepare(cluster, arguments):
         ways |= {"forwarding on, VIP": (vip_host, VIP), "forwarding on, nftables": (nft_host, VIP),
                  "container, VIP": (vip_container, VIP), "container, nftables": (nft_container, VIP),
                  "container, to a backend": (vip_container, f"{BACKENDS[0]}:{PORT}")}
+        assert vip.status()["dns"]["caught"]
+        start_vipd(uncaught, dns_catch="no")
+        ways |= {"VIP, dns_catch = no": (uncaught, VIP), "direct, dns_catch = no": (uncaught, DIRECT)}
         start_sticky(sticky)
         ways |= {"sticky VIP, hiding": (sticky, VIP)}
         start_vipd(protected, masquerade="yes")
@@ -298,6 +305,16 @@ def report_watching(ways, rates, arguments):
         for load, name in LOADS.items()))
 
 
+def send_look_ups(node, n=500):
+    """Microseconds for each query that the node sends to a name server."""
+    query = b"\0\1\1\0\0\1\0\0\0\0\0\1\3api\11eu-west-1\7example\3com\0\0\1\0\1\0\0\x29\4\xd0" + bytes(6)
+    with inside(node.netns), socket.socket(type=socket.SOCK_DGRAM) as s:
+        begun = time.perf_counter()
+        for _ in range(n):
+            s.sendto(query, (OTHER, 53))
+        return (time.perf_counter() - begun) / n * 1e6
+
+
 def report(cluster, ways, arguments):
     direct = beside(ways)
     rates = {load: measure([*ways.values(), *direct.values()], arguments, load) for load in LOADS}
@@ -316,7 +333,14 @@ def report(cluster, ways, arguments):
     for way, other, least in TARGETS:
         if way in ways and other in ways:
             guest.verdict(f"new connections: '{way}' against '{other}'", ratio("connect", way, other), least)
-            print(f"    throughput: {ratio('stream', way, other):.3f}", flush=True)
+            print(f"    requests: {ratio('request', way, other):.3f}, throughput: {ratio('stream', way, other):.3f}")
+    if "VIP" in ways and "VIP, dns_catch = no" in ways:
+        more = statistics.median(send_look_ups(ways["VIP"][0]) - send_look_ups(ways["VIP, dns_catch = no"][0])
+                                 for _ in range(9))
+        if arguments.stock:
+            print(f"a foreign look-up beside five zones: {more * 1000:.0f} more instructions")
+        else:
+            guest.verdict("a foreign look-up beside five zones takes longer by", more, 10, " us", at_least=False)
     if has_iptables():
         report_hiding(cluster, ways, rates, arguments)
     if arguments.stock and not arguments.only:
@@ -360,7 +384,7 @@ def main():
     guest.enter("stock" if arguments.stock else None, timeout=1800, options=["--count-instructions"])
     if os.environ["VIPD_KERNEL"] == "stock":
         load_ipvs(arguments.table_bits)
-    with Cluster(nodes=16) as cluster:
+    with Cluster(nodes=17) as cluster:
         ways = prepare(cluster, arguments)
         print(f"kernel {os.uname().release}; {pathlib.Path('/proc/net/ip_vs').read_text().splitlines()[0]}", flush=True)
         if arguments.profile:

@@ -52,6 +52,9 @@ benchmark('idle', python, args: [files('bench_idle.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl, helloworld, holdshim], timeout: 1800)
 benchmark('promotion', python, args: [files('bench_promotion.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 1800)
+# How long vipctl takes, beside the last release, as root; three minutes.
+benchmark('waiting', python, args: [files('bench_waiting.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl, helloworld], timeout: 900)
 benchmark('facts', python, args: [files('bench_facts.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [facts_node, vipctl], timeout: 300)
 # As root, in a network namespace of its own; half a minute.

@@ -101,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		drain(&sides[i]);
 	}
 	now += 3 * NSEC_PER_SEC;
-	publish_lead(sides[1].publish, now, &empty);
+	publish_lead(sides[1].publish, now, now, &empty);
 	while (size >= 3) {
 		size_t n = (size_t)data[1] << 8 | data[2];
 

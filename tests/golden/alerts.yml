@@ -6,7 +6,53 @@ rule_files: [../../agent/monitoring/vipd-alerts.yml]
 evaluation_interval: 30s
 
 tests:
-  - name: VIPs that are down are one alert for the cluster, and it names a node to ask
+  - name: each VIP that is down has one alert, and what follows from it has none
+    interval: 30s
+    input_series:
+      - {series: 'vipd_vips{job="vipd", instance="a", verdict="down"}', values: "2x20"}
+      - {series: 'vipd_down_vips_unnamed{job="vipd", instance="a"}', values: "0x20"}
+      - {series: 'vipd_down_vip{job="vipd", instance="a", vip="staging:80"}', values: "1x20"}
+      - {series: 'vipd_down_vip{job="vipd", instance="b", vip="staging:80"}', values: "1x20"}
+      - {series: 'vipd_down_vip{job="vipd", instance="a", vip="db:5432"}', values: "_x18 1x2"}
+      - {series: 'vipd_down_vip{job="vipd", instance="flushed", vip="web:80"}', values: "1x20"}
+      - {series: 'vipd_kernel_paused{job="vipd", instance="flushed"}', values: "1x20"}
+      - {series: 'vipd_problem{job="vipd", instance="a", id="primary-missing", object="staging:80", level="error"}', values: "1x20"}
+      - {series: 'vipd_problem{job="vipd", instance="a", id="backend-silent", object="task", level="warning"}', values: "1x20"}
+      - {series: 'vipd_table_backends_failing{job="vipd", instance="a", reason="stuck"}', values: "1x20"}
+      - {series: 'vipd_backends_failing_apart{job="vipd", instance="a", reason="stuck"}', values: "0x20"}
+      - {series: 'vipd_backends_failing_apart{job="vipd", instance="a", reason="silent"}', values: "0x20"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="VipdPaused"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertstate="firing", alertname="VipdVipsDown", job="vipd", severity="critical", verdict="down", vip="staging:80"}'
+            value: 1
+
+  - name: a VIP that is down hides nothing of others, and those beyond the named ones have an alert
+    interval: 30s
+    input_series:
+      - {series: 'vipd_vips{job="vipd", instance="a", verdict="down"}', values: "101x20"}
+      - {series: 'vipd_down_vips_unnamed{job="vipd", instance="a"}', values: "1x20"}
+      - {series: 'vipd_down_vip{job="vipd", instance="a", vip="staging:80"}', values: "1x20"}
+      - {series: 'vipd_problem{job="vipd", instance="a", id="primary-unclear", object="db:5432", level="warning"}', values: "1x20"}
+      - {series: 'vipd_problem{job="vipd", instance="a", id="backend-silent", object="task", level="warning"}', values: "1x20"}
+      - {series: 'vipd_problem{job="vipd", instance="a", id="name-gone", object="old", level="error"}', values: "1x20"}
+      - {series: 'vipd_problem{job="vipd", instance="b", id="name-gone", object="old", level="error"}', values: "1x20"}
+      - {series: 'vipd_table_backends_failing{job="vipd", instance="a", reason="stuck"}', values: "2x20"}
+      - {series: 'vipd_backends_failing_apart{job="vipd", instance="a", reason="stuck"}', values: "1x20"}
+      - {series: 'vipd_backends_failing_apart{job="vipd", instance="a", reason="silent"}', values: "1x20"}
+    promql_expr_test:
+      - expr: count by (alertname, vip, id) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="VipdVipsDown", vip="staging:80"}', value: 1}
+          - {labels: '{alertname="VipdVipsDown"}', value: 1}
+          - {labels: '{alertname="VipdNameGone", vip="old"}', value: 1}
+          - {labels: '{alertname="VipdProblem", id="primary-unclear"}', value: 1}
+          - {labels: '{alertname="VipdProblem", id="backend-silent"}', value: 1}
+          - {labels: '{alertname="VipdBackendsFailing"}', value: 1}
+
+  - name: VIPs that are down and have no names in the metrics are one alert for the cluster, and it names a node to ask
     interval: 30s
     input_series:
       - {series: 'vipd_vips{job="vipd", instance="10.0.0.1:62080", verdict="down"}', values: "0x9 1x30 0x9"}

@@ -15,7 +15,7 @@ import sys
 vipd, vipctl, vipload, root = *sys.argv[1:4], pathlib.Path(sys.argv[4])
 PAGES = {name: root / folder / name
          for folder, name in [("agent", "vipd.8"), ("agent", "vipd.conf.5"), ("tools/vipctl", "vipctl.8"),
-                              ("tools/vipload", "vipload.1"), ("tools", "vipd-migrate.8"), ("tools", "vipd-setup-dns.8")]}
+                              ("tools/vipload", "vipload.1"), ("tools", "vipd-migrate.8")]}
 problems = []
 
 def output(*command):

@@ -71,6 +71,32 @@ def test_the_only_instance_stops_at_once_and_its_name_stays(cluster):
 
 
 @pytest.mark.cluster(nodes=3)
+def test_vip_shows_the_clients_of_other_hosts_and_the_last_withdraw_warns(cluster):
+    first, last, client = cluster.nodes
+    _, vip = start(cluster, [first, last])
+    assert "no host has a connection" in last.vipctl("vip", "redis", json=False).stdout
+    assert "warning" not in last.vipctl("withdraw", "red:6379", f"--dir={last.dir}/offers", json=False).stderr
+    loads = [hold_connection(node, vip) for node in (client, first)]
+    clients = last.vipctl("vip", "redis")[0]["clients"]
+    assert [(h["address"], h["active"]) for h in clients["hosts"]] == [(first.address, 1), (client.address, 1)]
+    assert clients["not_counted"] == clients["sites"] == []
+    line = f"{clients['hosts'][1]['host']}: 1 open connection"
+    shown = last.vipctl("vip", "redis", json=False).stdout
+    assert line in shown and "only the connections from this host" in shown
+    assert "only from this host" in last.vipctl("top", "--once", json=False).stdout
+
+    done = first.vipctl("withdraw", "redis:6379", f"--dir={first.dir}/offers", json=False)
+    assert done.returncode == 0 and "warning" not in done.stderr
+    wait_until(lambda: used(last) == {last.address}, "one offer is left")
+    first.stop_vipd()
+    assert [h["address"] for h in last.vipctl("vip", "redis")[0]["clients"]["not_counted"]] == [first.address]
+    done = last.vipctl("withdraw", "redis:6379", f"--dir={last.dir}/offers", json=False)
+    assert done.returncode == 0 and "still in use" in done.stderr and line in done.stderr
+    for load in loads:
+        load.stop()
+
+
+@pytest.mark.cluster(nodes=3)
 def test_one_of_two_instances_waits_for_its_connections(cluster):
     *servers, client = cluster.nodes
     _, vip = start(cluster, servers)
@@ -84,6 +110,23 @@ def test_one_of_two_instances_waits_for_its_connections(cluster):
         stopping.result(20)
     unit_does(busy, "ExecStartPost")
     wait_until(lambda: len(used(client)) == 2, "it is back, and not drained", 10)
+
+
+@pytest.mark.cluster(nodes=3)
+def test_no_node_vouches_for_a_backend_with_closing_connections(cluster):
+    """IPVS does not count a half-closed connection as active, although its request may be under way."""
+    def is_counted():
+        return [d["counted"] for d in server.api("/v1/drains")] == [True]
+
+    *servers, client = cluster.nodes
+    server, (_, vip) = servers[0], start(cluster, servers)
+    server.vipctl("drain")
+    wait_until(is_counted, "all have counted for the idle backend")
+    server.vipctl("undrain")
+    wait_until(lambda: server.address in str(client.ask(vip, 4)), "it has served")
+    server.vipctl("drain")
+    time.sleep(1)
+    assert not is_counted()
 
 
 @pytest.mark.long

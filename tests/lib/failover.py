@@ -136,6 +136,9 @@ class Patroni(Group):
         # It refuses until etcd knows the synchronous standby.
         wait_until(lambda: self.ask_to_switch_over(primary), "Patroni switches over", PATIENCE, 1)
 
+    def restart(self, node):
+        assert self._api(node, "restart", "-d", "{}").returncode == 0
+
     def ask_to_switch_over(self, primary):
         return self._api(primary, "switchover", "-d", json.dumps({"leader": primary.name})).returncode == 0
 
@@ -152,6 +155,7 @@ class Patroni(Group):
 class Sentinel(Group):
     name, port, login = "redis", 6379, "secret"
     FILL = f"AUTH {login}\r\n"
+    SWITCHOVER = from_page("CLIENT PAUSE").splitlines()
 
     def __init__(self, servers):
         super().__init__(servers)
@@ -212,7 +216,7 @@ class Sentinel(Group):
 
     def pause(self, primary):
         """The page's first step of a switchover."""
-        assert self.cli(primary, *re.search(r"`(CLIENT PAUSE .*?)`", PAGE.read_text())[1].split()) == "OK\n"
+        assert self.cli(primary, *self.SWITCHOVER[0].split()[1:]) == "OK\n"
 
     def switch_over(self, primary):
         node = next(n for n in self.servers if n is not primary)

@@ -35,13 +35,13 @@ table inet strict {{
 
 
 @contextlib.contextmanager
-def box_on(node, rules=RULES):
+def box_on(node, rules=RULES, bridge="br-box"):
     """A container behind a bridge of the node."""
     box = Node(node.cluster, f"box-{node.name}", 99)
     ip([f"netns add {box.netns}"])
-    ip(["link add br-box type bridge forward_delay 0", f"link add box0 type veth peer name eth0 netns {box.netns}",
-        "link set box0 master br-box up", "link set br-box up", "addr add 172.18.0.1/24 dev br-box",
-        "addr add fd00:bb::1/64 dev br-box nodad"], node.netns)
+    ip([f"link add {bridge} type bridge forward_delay 0", f"link add box0 type veth peer name eth0 netns {box.netns}",
+        f"link set box0 master {bridge} up", f"link set {bridge} up", f"addr add 172.18.0.1/24 dev {bridge}",
+        f"addr add fd00:bb::1/64 dev {bridge} nodad"], node.netns)
     ip(["link set lo up", "link set eth0 up", f"addr add {BOX}/24 dev eth0", "addr add fd00:bb::2/64 dev eth0 nodad",
         "route add default via 172.18.0.1", "route add default via fd00:bb::1"], box.netns)
     node.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 && nft -f -", input=rules)

@@ -399,7 +399,9 @@ class Survey:
     def look_at_standby(self):
         """Before HAProxy's checks are stuck in its accept queue."""
         if self.backends(self.publisher, "primary"):
-            wait_until(lambda: any(b["resting"] for b in self.backends(self.publisher, "primary")), "one rests")
+            # The primary rests too, for a moment, until it has taken the name.
+            wait_until(lambda: [b["address"] for b in self.backends(self.publisher, "primary") if b["resting"]]
+                       == [self.follower.address], "the standby rests")
             for command in "backends 10.0.0.11", "vip primary.vip.internal":
                 self.vipctl(self.publisher, command)
 

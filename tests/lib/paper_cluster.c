@@ -7,6 +7,8 @@
 #include "agent/base/arena.h"
 
 #define POLL (5 * NSEC_PER_SEC)
+#define PROOF (3 * NSEC_PER_SEC)
+#define SPREAD NSEC_PER_SEC /* of the first polls of 100 nodes */
 #define MINUTE (60 * NSEC_PER_SEC)
 #define SAID_MAX 1024
 #define LATENCY_MIN (500 * NSEC_PER_USEC)
@@ -314,7 +316,7 @@ static void lead(struct paper *c, unsigned int i)
 	unsigned int number = n->doc == PAPER_TRUTH ? c->truth : n->doc;
 	struct vip_table *t = paper_table(number);
 
-	if (publish_lead(n->publish, c->now, t))
+	if (publish_lead(n->publish, c->now, c->now, t))
 		put_in_force(c, i, (int)number);
 	vip_table_free(t);
 }
@@ -347,7 +349,7 @@ static void take_output(struct paper *c, unsigned int i, const struct peer_messa
 		break;
 	case OUTPUT_MODE:
 		if (publish_mode(n->publish) == PUBLISH_POLLING && !n->leads)
-			n->poll_at = c->now + paper_random(c, POLL / 2);
+			n->poll_at = c->now + paper_random(c, SPREAD);
 		break;
 	case OUTPUT_CONFIRMED:
 		break;
@@ -368,6 +370,8 @@ static void poll_master(struct paper *c, unsigned int i)
 
 	n->poll_at = c->now + POLL - paper_random(c, POLL / 10);
 	if (n->leads) {
+		if (c->subscribed)
+			n->poll_at = c->now + PROOF;
 		lead(c, i);
 		return;
 	}
@@ -440,17 +444,40 @@ static void step(struct paper *c)
 	}
 }
 
+static void check_bound(struct paper *c)
+{
+	static __thread char error[128];
+
+	while (c->noted < c->truth)
+		c->since[++c->noted] = c->now;
+	for (unsigned int i = 0; i < c->n; i++) {
+		struct paper_node *n = &c->nodes[i];
+
+		if (!n->publish || any_stale(c) || n->in_force < 0)
+			n->excused_at = c->now;
+		if (c->error || n->in_force >= (int)c->truth || c->now < n->excused_at + PAPER_BOUND ||
+			c->now < c->since[n->in_force + 1] + PAPER_BOUND)
+			continue;
+		snprintf(error, sizeof(error), "node %u at %.3f s: still table %d, %s", i,
+			(double)c->now / 1e9, n->in_force, publish_mode_text(publish_mode(n->publish)));
+		c->error = error;
+	}
+}
+
 void paper_run(struct paper *c, nsec_t duration)
 {
 	nsec_t end = c->now + duration;
 
+	check_bound(c);
 	for (nsec_t t = next_time(c); t <= end; t = next_time(c)) {
 		unsigned int same = t == c->now;
 
 		c->now = t + same; /* a deadline that does not move must not stop the clock */
+		check_bound(c);
 		step(c);
 	}
 	c->now = end;
+	check_bound(c);
 }
 
 /* ---- what happens ---- */
@@ -590,6 +617,7 @@ void paper_random_faults(struct paper *c, nsec_t duration)
 {
 	nsec_t end = c->now + duration;
 
+	c->subscribed = paper_random(c, 2);
 	paper_lead(c, 0, 0);
 	paper_run(c, 10 * NSEC_PER_SEC);
 	while (c->now < end && c->truth < PAPER_MIDDLE - 3) {

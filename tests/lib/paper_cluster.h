@@ -6,7 +6,8 @@
  * force), on a network of calls. Masters are the first `n_masters`. All randomness is the seed's.
  *
  * Checked all along, the first breach in `error`: what is in force anywhere is one of the tables that
- * there are, whole; and a node never goes back to an older one, while one master leads.
+ * there are, whole; and while one master leads, a node never goes back to an older one, and has the truth within
+ * PAPER_BOUND.
  */
 #include "agent/cluster/publish/delivery.h"
 #include "agent/cluster/publish/publish.h"
@@ -14,12 +15,15 @@
 /* Tables are numbered; a greater number is a later truth. These are large. */
 enum { PAPER_MIDDLE = 100, PAPER_LARGE = 101 };
 
+#define PAPER_BOUND (11 * NSEC_PER_SEC)
+
 struct paper_node {
 	struct publish *publish; /* NULL: not running */
 	bool may_lead, leads;
 	unsigned int doc; /* what its own master says; PAPER_TRUTH: the truth */
 	uint64_t term;    /* written down */
 	nsec_t poll_at, stopped_at;
+	nsec_t excused_at; /* the last time at which it could not know the truth */
 	uint32_t life;
 	int in_force;      /* number of the table; -1: none */
 	unsigned int side; /* of a split */
@@ -34,9 +38,12 @@ struct paper {
 	nsec_t now;
 	uint64_t random;
 	unsigned int truth;                   /* number of the table that leading masters know */
+	unsigned int noted;                   /* the truth up to which `since` is filled */
+	nsec_t since[PAPER_LARGE + 1];        /* when a table or a later one became the truth */
 	unsigned int cast_loss, message_loss; /* per mille */
 	unsigned int casts_left;              /* multicasts that still get out */
 	bool split;
+	bool subscribed; /* publishers have a proof every 3 s, and not a poll every 5 s */
 	uint64_t n_polls; /* of the truth, by nodes that follow nobody */
 	size_t n_events, events_allocated;
 	struct paper_event *events;

@@ -11,6 +11,7 @@ from overlay import BACKEND_PORT
 from port import PORT, connect_in
 from prometheus import ALERTS, DASHBOARD, Prometheus
 from test_pools import pools  # noqa: F401 (a fixture)
+from test_problems import offer, prepare
 
 
 def start(node, **options):
@@ -45,6 +46,30 @@ def test_alerts_of_a_cluster(overlay, prometheus):
     prometheus.wait_alert("VipdNotRunning", target(overlay.nodes[2]))
 
 
+@pytest.mark.cluster(nodes=1)
+@pytest.mark.long
+def test_a_silence_of_one_vip_is_quiet_and_too_many_vips_still_alert(cluster, tmp_path):
+    [node] = cluster.nodes
+    prepare(cluster)
+
+    def firing():
+        return {(a["labels"]["alertname"], a["labels"].get("vip")) for a in prometheus.ask("alerts")["alerts"]}
+
+    offer(node, "staging", "[a]\nvip = staging:80\nport = 9\n[b]\nvip = staging:80\nport = 9\nprotocol = udp\n"
+          "[db]\nvip = db:5432\nport = 10\nprimary = yes\ncheck = /bin/false\n")
+    node.start_vipd(services_dir=node.dir / "services", contacts=None, http_listen=target(node))
+    with Prometheus(tmp_path, node.netns, [target(node)]) as prometheus:
+        prometheus.wait_scraped(1)
+        wait_until(lambda: prometheus.query('vipd_problem{id="backend-silent"}'), "the backends are silent", 120, 1)
+        assert prometheus.query('vipd_problem{id=~"primary-.*"}')
+        evaluated = prometheus.query("time() * vector(1)")[0][1]
+        wait_until(lambda: prometheus.query(f"timestamp(ALERTS) > {evaluated + 2}"), "the rules have seen that")
+        assert firing() == {("VipdVipsDown", "staging.vip.internal:80"), ("VipdVipsDown", "db.vip.internal:5432")}
+        offer(node, "many", "".join(f"[m{i}]\nvip = m{i}:80\nport = 9\n" for i in range(120)))
+        wait_until(lambda: ("VipdVipsDown", None) in firing(), "an alert stands for the rest")
+        assert 99 <= len(prometheus.query("vipd_down_vip")) <= 100, "TCP and UDP of one name are one sample"
+
+
 def check_vips(overlay, prometheus):
     node = overlay.nodes[1]
     overlay.hang_ports(node)
@@ -54,7 +79,7 @@ def check_vips(overlay, prometheus):
     prometheus.wait_alert("VipdVipsDegraded")
     overlay.close_ports(*overlay.nodes)
     texts = prometheus.wait_alert("VipdVipsDown")
-    assert re.search(r"on 10\.9\.0\.\d:62080: it names them", texts["description"]), texts
+    assert re.search(r"`vipctl why \S+:\d+` on 10\.9\.0\.\d:62080 for", texts["description"]), texts
     overlay.open_ports(*overlay.nodes)
     prometheus.wait_over("VipdVipsDown")
     prometheus.wait_over("VipdVipsDegraded")

@@ -36,6 +36,24 @@ def test_host_name(public):
     assert public.reloads() == before
 
 
+def test_a_name_that_waits_for_a_removed_application_is_down(public):
+    def down(node):
+        return [s["text"] for s in node.status()["sites"]["list"] if s["site"] == host and s["standing"] == "down"]
+    c, host = public.cluster, "cart.example.com"
+    words = "/cart-v2 waits for the name, which the removed /cart-v1 keeps for 15 more min"
+    c.deploy("/cart-v1", app_labels=publish(host))
+    wait_until(lambda: "cart-v1" in public.get(host), "the old application is served")
+    c.scale("/cart-v1", 0)
+    wait_until(lambda: public.get(host) == "404" and not down(public.node), "nobody misses the name")
+    c.deploy("/cart-v2", app_labels=publish(host))
+    for node in public.client, public.node:
+        wait_until(lambda node=node: down(node) == [words], "the site is down")
+        [found] = node.vipctl("why", f"http://{host}/")
+        assert found["problem"] == words and "linkBackend" not in str(found)
+    c.scale("/cart-v2", 0)
+    wait_until(lambda: not down(public.node), "nobody waits any more")
+
+
 def test_vipds_own_label_and_a_service_with_the_same_name(public):
     public.cluster.deploy("/plain", app_labels={"vipd.host": "plain.example.com"})
     public.cluster.deploy("/other", app_labels={"vipd.host": "other.example.com"})

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The recipes of "Containers" in docs/start/dns.md, read from that page, with the real resolvers and runtimes. And what
-vipctl doctor says about hosts that follow them, and about those that do not."""
+"""The recipes of "Containers" in docs/start/dns.md, read from that page, with the real resolvers and Docker. They are
+for hosts whose look-ups are not caught, as here. And what vipctl doctor says about such hosts."""
 import contextlib
+import itertools
 import json
 import re
 import signal
@@ -10,9 +11,9 @@ import textwrap
 
 import pytest
 from cluster import REPO, VIPCTL, Process, wait_until
-from programs import Docker, Nomad, Podman, Unavailable, where
+from programs import Docker, Unavailable, where
 from services import Services, resolve
-from tagged import PATIENCE, running
+from tagged import running
 
 pytestmark = pytest.mark.overlay(nodes=1)
 
@@ -47,11 +48,6 @@ def block(lead):
     return textwrap.dedent(re.search(rf"{re.escape(lead)}.*?\n\n((?:    [^\n]*\n)+)", PAGE, re.S)[1])
 
 
-def row(runtime):
-    """The runtime's address, and what its containers need."""
-    return re.search(rf"^\| {runtime}[^|]* \| (\S+) \| `([^`]*)`", PAGE, re.M).groups()
-
-
 def unpacked(name):
     try:
         return where(name)
@@ -72,11 +68,8 @@ class Host:
                    f"--host-record={OTHER},10.0.0.80")
         self.services = Services(overlay)
         self.services.write(self.node, "[web]\nvip = web:80\nport = 8080\n")
-        self.start_vipd()
-
-    def start_vipd(self, **more):
         self.node.stop()
-        self.services.start(**more)
+        self.services.start()
         wait_until(lambda: resolve(self.node, VIP), "vipd knows the name")
 
     def spawn(self, name, *command):
@@ -93,21 +86,18 @@ class Host:
         (self.node.dir / "dnsmasq.conf").write_text(lines)
         self.resolver = self.spawn("dnsmasq", *DNSMASQ, f"-C{self.node.dir}/dnsmasq.conf", f"--server={UPSTREAM}")
 
-    def follow(self, recipe, address=BRIDGE):
+    def follow(self, recipe):
         if recipe == "dnsmasq":
-            self.dnsmasq(block("## dnsmasq\n\n`") + block("With dnsmasq, add").replace(BRIDGE, address))
-        elif recipe == "resolved":
+            self.dnsmasq(block("### dnsmasq") + block("With dnsmasq, add"))
+        else:
             self.conf.write_text("nameserver 127.0.0.53\n")
             self.resolver = self.spawn("resolved", "unshare", "--mount", "sh", "-c", RESOLVED, "sh",
-                                       unpacked("resolved"), block("With systemd-resolved").replace(BRIDGE, address),
-                                       UPSTREAM)
-        else:
-            self.start_vipd(dns_listen=block("A resolver that itself runs").split("=")[1].strip())
+                                       unpacked("resolved"), block("With systemd-resolved"), UPSTREAM)
 
-    def run(self, kind, **more):
+    def docker(self, **more):
         conf = self.conf
 
-        class OnThisHost(kind):
+        class OnThisHost(Docker):
             def set_up(self):
                 self.run("mount", "--bind", conf, "/etc/resolv.conf")
                 # It has a /run of its own. Runtimes read this file if the other one names systemd-resolved.
@@ -115,9 +105,6 @@ class Host:
                          f"echo nameserver {UPSTREAM} >/run/systemd/resolve/resolv.conf")
                 super().set_up()
         return self.stack.enter_context(running(OnThisHost, self.node, **more))
-
-    def docker(self):
-        return self.run(Docker, **json.loads("{" + row("Docker")[1] + "}"))
 
     def doctor(self):
         """Its findings about names in containers."""
@@ -151,164 +138,31 @@ def resolves(runtime, container, name):
     return "Name:" in runtime.docker("exec", container, "busybox", "sh", "-c", f"busybox nslookup -type=a {name}; true")
 
 
-def assert_resolves(runtime, container, names=(VIP, OTHER)):
-    for name in names:
-        wait_until(lambda: resolves(runtime, container, name), f"{container} resolves {name}", 60, 0.2)
-
-
-def on_two_networks(docker):
+@pytest.mark.parametrize("recipe", ["dnsmasq", pytest.param("resolved", marks=pytest.mark.long)])
+def test_a_resolver_answers_docker_and_compose(host, recipe):
+    host.follow(recipe)
+    docker = host.docker(dns=[BRIDGE])
+    assert host.doctor() == [], "there is no container"
     docker.docker("network", "create", "shop_default")
+    docker.docker("network", "create", "--internal", "closed")
     docker.serve("plain")
     docker.serve("composed", "--network", "shop_default")
-
-
-class NomadWithDocker(Nomad):
-    """It shares the namespaces of the Docker that runs its tasks."""
-
-    def config(self):
-        config = super().config()
-        config["client"]["options"]["driver.allowlist"] = "docker"
-        config["plugin"] = {"docker": {"config": {"endpoint": f"unix://{self.more['docker'].socket}",
-                                                  "infra_image": "pause:1", "gc": {"image": False}}}}
-        return config
-
-    def _isolate(self):
-        docker = self.more["docker"]
-        self.holder = docker.holder
-        docker.docker("tag", "hello", "hello:1")
-        docker.docker("commit", "--change", 'ENTRYPOINT ["/pause", "-listen", ":9"]', self._with_pause(), "pause:1")
-
-    def _with_pause(self):
-        self.more["docker"].docker("run", "--name", "maker", "--network", "none", "hello",
-                                   "busybox", "cp", "/bin/helloworld", "/pause")
-        return "maker"
-
-
-def on_nomads_bridge(host, docker, dns=""):
-    """Returns the task's container."""
-    nomad = host.stack.enter_context(running(NomadWithDocker, host.node, docker=docker, bridge=True))
-    nomad.wait_clients(1)
-    nomad.run_job(f"""job "client" {{
-  group "client" {{
-    network {{
-      mode = "bridge"
-      {dns}
-    }}
-    ephemeral_disk {{ size = 101 }}
-    task "asker" {{
-      driver = "docker"
-      config {{
-        image   = "hello:1"
-        command = "helloworld"
-        args    = ["-listen", ":80"]
-      }}
-      resources {{ memory = 64 }}
-    }}
-  }}
-}}""")
-    return wait_until(lambda: docker.docker("ps", "-q", "-f", "name=asker"), "the task runs", PATIENCE, 0.5)
-
-
-def test_dnsmasq_answers_docker_and_compose(host):
-    host.follow("dnsmasq")
-    docker = host.docker()
-    assert host.doctor() == [], "there is no container"
-    on_two_networks(docker)
-    assert_resolves(docker, "plain")
-    assert_resolves(docker, "composed")
-    assert host.node.run(f"dig +short @127.0.0.1 {VIP}").stdout.split() == resolve(host.node, VIP)
-    host.finds(["ok", "2 containers"])
-    host.dnsmasq(block("## dnsmasq\n\n`") + "interface=docker0\n")
-    host.finds(["ok", "1 container"], ["warning", "1 container", " on br-", "listen-address in place of interface"])
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("recipe", ["dnsmasq", "resolved", "vipd"])
-def test_each_recipe_on_each_network(host, recipe):
-    """vipd itself answers only for VIPs. That is what a resolver in a container asks it for."""
-    host.follow(recipe)
-    docker = host.docker()
-    on_two_networks(docker)
-    for container in "plain", "composed", on_nomads_bridge(host, docker):
-        assert_resolves(docker, container, [VIP] if recipe == "vipd" else [VIP, OTHER])
-    host.finds(["ok", "3 containers"])
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("recipe", ["dnsmasq", "resolved"])
-def test_nomad_with_its_own_address(host, recipe):
-    address, lines = row("Nomad")
-    host.follow(recipe, address)
-    docker = host.run(Docker, dns=[ELSEWHERE])
-    assert_resolves(docker, on_nomads_bridge(host, docker, lines))
-    host.finds(["ok", "1 container"])
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("recipe", ["dnsmasq", "resolved"])
-def test_podman(host, recipe):
-    helpers = host.node.dir / "helpers"
-    helpers.mkdir()
-    (helpers / "aardvark-dns").symlink_to(unpacked("aardvark") / "usr/lib/podman/aardvark-dns")
-    (helpers / "netavark").symlink_to(unpacked("podman") / "usr/lib/podman/netavark")
-
-    class WithAardvark(Podman):
-        def start(self):
-            self.helpers = helpers
-            super().start()
-    address, option = row("Podman")
-    host.follow(recipe, address)
-    podman = host.run(WithAardvark)
-    podman.docker("network", "create", "shop_default")
-    podman.serve("plain", option)
-    podman.serve("composed", option, "--network", "shop_default")
-    assert_resolves(podman, "plain")
-    assert_resolves(podman, "composed")
-    host.finds(["ok", "2 containers"])
-
-    podman.docker("rm", "-f", "-t", "0", "plain")
-    host.node.run(re.search(r"`(ip address add [^`]*)`", PAGE)[1])
-    assert_resolves(podman, "composed")
-    host.finds(["ok", "1 container"])
-    podman.serve("plain", option)
-    assert_resolves(podman, "plain")
+    docker.serve("inner", "--network", "closed")
+    for container, name in itertools.product(["plain", "composed"], [VIP, OTHER]):
+        wait_until(lambda: resolves(docker, container, name), f"{container} resolves {name}", 60, 0.2)
+    host.finds(["note", "not known", "1 container", "asks 127.0.0.11", "not caught"], ["ok", "1 container"])
 
 
 @pytest.mark.long
 def test_doctor_names_each_cause(host):
-    host.conf.write_text(f"nameserver {ELSEWHERE}\n")
-    docker = host.run(Docker)
-    on_two_networks(docker)
-    host.finds(["warning", "this host's resolver does not know", "2 containers", "daemon.json"])
-    docker.docker("rm", "-f", "plain", "composed")
-
-    host.conf.write_text("nameserver 127.0.0.1\n")
+    docker = host.docker()
     docker.serve("far", "--dns", ELSEWHERE)
-    host.finds(["warning", "is not tested", f"on docker0 asks {ELSEWHERE}", "daemon.json"])
-    docker.serve("near", "--dns", BRIDGE)
-    host.finds(["warning", "is not tested"], ["warning", "nobody answers", "DNSStubListenerExtra"])
-    host.dnsmasq("bind-dynamic\n" + block("With dnsmasq, add"))
-    host.finds(["warning", "is not tested"], ["warning", "does not ask vipd", "server="])
-    host.follow("dnsmasq")
-    host.finds(["ok", "1 container"], ["note", "is not tested"])
+    host.finds(["note", "not known", f"on docker0 asks {ELSEWHERE}", "only name server"])
     docker.docker("rm", "-f", "far")
-
-    host.node.run("iptables -I INPUT -i docker0 -p udp --dport 53 -j DROP")
-    host.finds(["warning", "not its bridge", "firewall"])
-    host.node.run("iptables -D INPUT 1")
-
-    for servers, finding in [([BRIDGE, ELSEWHERE], ["warning", "second name server", f"{BRIDGE}, {ELSEWHERE}"]),
-                             (["127.0.0.53"], ["warning", "own loopback"]),
-                             (["172.17.0.200"], ["note", "was not asked"])]:
-        docker.serve("other", *(f"--dns={s}" for s in servers))
-        host.finds(["ok", "1 container"], finding)
-        docker.docker("rm", "-f", "other")
-
-    # Newer versions of Docker write such a comment.
-    docker.serve("composed", "--network", "shop_default")
-    for servers, findings in [(f"{BRIDGE} {ELSEWHERE}", [["ok", "2 containers"]]),
-                              (ELSEWHERE, [["ok", "1 container"], ["note", f"asks {ELSEWHERE}, through Docker"]]),
-                              ("host(127.0.0.1)", [["ok", "2 containers"]])]:
-        docker.docker("exec", "composed", "busybox", "sh", "-c",
-                      f"printf 'nameserver 127.0.0.11\\n# ExtServers: [{servers}]\\n' >/etc/resolv.conf")
-        host.finds(*findings)
+    docker.serve("near", "--dns", BRIDGE)
+    host.finds(["warning", "does not answer", "port 53"])
+    host.dnsmasq("bind-dynamic\n" + block("With dnsmasq, add"))
+    host.finds(["warning", "does not ask vipd", "127.0.0.61"])
+    host.follow("dnsmasq")
+    docker.serve("other", f"--dns={BRIDGE}", f"--dns={ELSEWHERE}")
+    host.finds(["note", f"{BRIDGE}, {ELSEWHERE}"], ["ok", "1 container"])

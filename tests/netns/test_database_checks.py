@@ -3,6 +3,7 @@
 Patroni is a stand-in here; tests/kernel/test_failover.py has the real one."""
 import json
 import platform
+import re
 import shutil
 import signal
 import socket
@@ -303,6 +304,36 @@ def test_redis(hosts):
     for ca, answer in (cert, "passes"), (make_certificate(b)[0], "broken: Could not "):
         a.configure("redis", f"tls_ca = {ca}\ntls_cert = {cert}\ntls_key = {key}")
         assert a.answer("redis", 6380).startswith(answer)
+
+
+@needs(Redis)
+@pytest.mark.parametrize("check", ["redis", pytest.param("sentinel", marks=pytest.mark.long)])
+def test_doctor_names_a_master_that_would_empty_its_replicas(hosts, check):
+    a, b = hosts
+    redis = Redis()
+
+    def wait_named(named):
+        def agrees():
+            assert ("redis-not-durable" in str(a.status()["problems"])) == named
+            return True
+        wait_until(agrees, f"the master is named: {named}", 10)
+    redis.start(a)
+    redis.start(b)
+    (a.dir / "sentinel").write_text(f"dir {a.dir}\nport 26379\nsentinel monitor mymaster {a.address} 6379 2\n")
+    a.spawn("sentinel", ["redis-server", a.dir / "sentinel", "--sentinel"])
+    (a.dir / "db.conf").write_text(f"[db]\nvip = db:6379\nprimary = yes\ncheck = {check}\n"
+                                   f"[reads]\nvip = reads:6379\nbackup = if primary\ncheck = {check}\n")
+    a.start_vipd(masters=None, kernel="none", ipv6="no", services_dir=a.dir, offers_dir="")
+    wait_until(lambda: a.api("/v1/primaries")[0]["holder"], "the check passes")
+    wait_named(False)
+
+    redis.follow(b, a)
+    wait_named(True)
+    [finding] = [f for f in a.vipctl("doctor")["findings"] if f.get("id") == "redis-not-durable"]
+    assert (finding["severity"], finding["objects"]) == ("note", ["db"])
+    for command in re.findall(r"CONFIG SET \w+ \w+", finding["fix"]):
+        a.run(["redis-cli", *command.split()])
+    wait_named(False)
 
 
 @needs(Redis)

@@ -4,6 +4,7 @@ kernel and stand-in masters on loopback; whatever the masters do, no VIP is with
 import contextlib
 import json
 import pathlib
+import signal
 import subprocess
 import sys
 import tempfile
@@ -161,6 +162,68 @@ def test_silence_ends_a_subscription(bench):
     wait_until(lambda: "silent for" in bench.log(), "vipd notices that it hears nothing")
     m.do("scale", app="/web", instances=3)
     bench.wait_same(m)
+
+
+def test_a_subscription_confirms_an_empty_table_without_an_event(bench):
+    m = bench.master()
+    m.do("app", id="/web", ports=[{"labels": {f"VIP_{i}": f"1.2.3.4:{5000 + i}" for i in range(12)}}])
+    subscribe(bench, m)
+    wait_until(lambda: len(bench.backends()) == 12, "one task has all backends")
+    m.do("end", task=m.tasks()[0]["id"])
+    wait_until(lambda: bench.backends() == [], "the backends go", 8)
+    assert "reports no VIPs" in bench.log() and bench.source()["polls"] == 1
+
+
+def test_an_empty_table_is_polled_again_soon(bench):
+    m = bench.master()
+    m.deploy(12)
+    bench.start(f"http://{m.address}", poll_interval="1h")
+    bench.wait_same(m)
+    m.do("remove", app="/web")
+    bench.vipd.send(signal.SIGHUP)
+    wait_until(lambda: bench.backends() == [], "the backends go", 8)
+    assert "reports no VIPs" in bench.log()
+
+
+def test_status_is_not_ok_while_the_master_of_a_subscription_hangs(bench):
+    m = bench.master()
+    m.deploy(2)
+    subscribe(bench, m, poll_interval="5s")
+    m.process.send(signal.SIGSTOP)
+    wait_until(lambda: not bench.source()["ok"], "the source fails", 15)
+    assert bench.source()["age"] > 11 and "no leading master has answered" in bench.get("/v1/status")["summary"]
+    m.process.send(signal.SIGCONT)
+    wait_until(lambda: bench.source()["ok"], "it works again")
+    assert bench.source()["polls"] == 1, "the subscription has gone on"
+
+
+@pytest.mark.parametrize("api", ["state", "subscribe"])
+def test_a_master_that_hangs_does_not_hold_up_the_next(bench, api):
+    a, b = bench.master(5050), bench.master(5051)
+    a.deploy(2)
+    b.deploy(3)
+    b.do("leader", leader="none")  # so vipd stays with the other one
+    bench.start(f"http://{a.address},http://{b.address}", mesos_api=api, request_timeout="10m")
+    bench.wait_same(a)
+    a.process.send(signal.SIGSTOP)
+    b.do("leader", leader="self")
+    wait_until(lambda: len(bench.backends()) == 3, "the new leader's tasks are there", 11)
+
+
+def test_a_slow_leader_is_asked_once_and_a_stranger_gets_no_credentials(bench):
+    """`masters` does not have the leader under the name that the redirect has."""
+    a, b = bench.master(5050), bench.master(5051)
+    write_secret(bench.dir / "secret", "abc")
+    a.deploy(2)
+    a.do("mode", mode="delay", seconds=1)
+    b.do("leader", leader=a.address)
+    a.process.send(signal.SIGSTOP)
+    bench.start(f"http://{b.address}", request_timeout="10m", poll_interval="1h", auth_token_file=bench.dir / "secret")
+    wait_until(lambda: len(b.do("shown")["shown"]) >= 3, "vipd asks the other master whether it leads")
+    a.process.send(signal.SIGCONT)
+    bench.wait_same(a)
+    assert a.do("polls")["total"] == 1 and set(a.do("shown")["shown"]) == {None}
+    assert len(a.do("shown")["shown"]) > 1, "it was asked for its health"
 
 
 # TLS and credentials

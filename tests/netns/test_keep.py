@@ -193,7 +193,8 @@ def test_offers_of_units_stand_side_by_side(services, host):
 
     # A person's commands are about all offers, and the unit withdraws what has replaced its own.
     start(8080)
-    host.vipctl("offer", "web:8080", "--port=8081", "--weight=2", unit="session-1.scope")
+    said = host.vipctl("offer", "web:8080", "--port=8081", "--weight=2", unit="session-1.scope")
+    assert "replaces the offer of unit app@8081.service" in said and "removes the offer of unit app@8080" in said
     stop(8080, status=1)
     assert host.files() == ["offers/web-8080-tcp@app@8081.conf"]
     host.vipctl("offer", "web:8080", "--port=8082", unit="runner.service", SYSTEMD_EXEC_PID="2")
@@ -203,8 +204,22 @@ def test_offers_of_units_stand_side_by_side(services, host):
     for command, files in (["withdraw"], []), (["offer", "--keep"], ["services/web-8080-tcp.conf"]):
         start(8080)
         start(8081)
-        host.vipctl(*command, "web:8080")
+        said = host.vipctl(*command, "web:8080")
         assert host.files() == files
+        assert all(f"removes the offer of unit app@{port}.service, for port {port}" in said for port in (8080, 8081))
+
+
+@pytest.mark.overlay(nodes=1)
+def test_withdraw_takes_only_the_port_that_it_is_given(host):
+    host.vipctl("offer", "web:8080", "--keep")
+    for port in 8081, 8082:
+        host.vipctl("offer", "web:8080", f"--port={port}", unit=f"app@{port}.service")
+    host.vipctl("withdraw", "web:8080", "--port=x", status=2)
+    assert "--port=8083 is not offered" in host.vipctl("withdraw", "web:8080", "--port=8083", status=1)
+    host.vipctl("withdraw", "web:8080", "--port=8082")
+    assert host.files() == ["offers/web-8080-tcp@app@8081.conf", "services/web-8080-tcp.conf"]
+    host.vipctl("withdraw", "web:8080", "--port=8080")
+    assert host.files() == ["offers/web-8080-tcp@app@8081.conf"]
 
 
 @pytest.mark.overlay(nodes=2)

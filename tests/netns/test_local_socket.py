@@ -155,6 +155,7 @@ def test_podman_is_left_alone_until_its_database_changes(overlay):
         podman.database.touch()
         # The answer changes a little later than the file.
         wait_until(lambda: podman.asked.count("/containers/json") > 1, "vipd asks again")
+        podman.answers["/containers/c1/json"]["State"]["Status"] = "exited"
         podman.answers["/containers/json"] = []
         wait_until(lambda: not backends(node, "web:80"), "the stop is noticed")
         with unless_stalled(since):

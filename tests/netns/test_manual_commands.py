@@ -32,6 +32,7 @@ ONLY_NAMES = re.compile(r"(pool \w+|\w+)?( ?--[a-z-]+)*")
 def commands_of(page):
     """Yields the arguments of each command, and whether they have to be complete."""
     for block in BLOCK.findall(page):
+        block = re.sub(r"\$\(docker [^()]*\)", "0123456789ab", block)  # the id of a container
         yield from ((arguments.strip(), True) for arguments in IN_BLOCK.findall(block))
     for is_order, arguments in IN_TEXT.findall(" ".join(BLOCK.sub("", page).split())):
         yield arguments.strip(), bool(is_order) or not ONLY_NAMES.fullmatch(arguments.strip())

@@ -321,7 +321,7 @@ def test_a_mistake_keeps_what_worked(overlay, services):
 def test_tasks_are_remembered_while_no_master_answers(overlay, services, publish):
     master, away, fresh, offering = overlay.nodes
     with Masters(overlay, 1) as m:
-        options = {**m.options, "publish": publish, "poll_interval": "200ms", "publisher_timeout": "6s"}
+        options = {**m.options, "publish": publish, "poll_interval": "200ms"}
         m.lead(master)
         m.set_truth(1)
         services.start(master, away, offering, **options)

@@ -9,7 +9,7 @@ import sys
 import time
 
 import pytest
-from cluster import VIPD, wait_until
+from cluster import REPO, VIPD, wait_until
 from look_ups import LookUps
 from namespace import inside
 from services import REDIS, Services, new_boot, resolve
@@ -212,3 +212,12 @@ def test_without_a_memory_it_waits_for_a_neighbour_but_not_for_long(overlay):
         unit.start()
         assert client.get("/v1/status")["dns"]["names"] == 1
     assert not look_ups.failures
+
+
+@pytest.mark.parametrize("unit, waits", [("DefaultDependencies=no", True), ("Before=network-pre.target", False)])
+def test_the_early_rules_wait_for_nftables_unless_that_is_a_cycle(tmp_path, unit, waits):
+    script = """mount -t tmpfs units /lib/systemd/system && echo "$1" >/lib/systemd/system/nftables.service &&
+        sh "$2" "$3" """
+    generator = REPO / "agent/systemd/vipd-generator"
+    subprocess.run(["unshare", "--mount", "sh", "-c", script, "sh", unit, generator, tmp_path], check=True)
+    assert ["After=nftables.service" in f.read_text() for f in tmp_path.glob("vipd-early.*/*")] == [True] * waits

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A PostgreSQL that was made anew does not get the name of a primary while a standby has the old database."""
+"""A PostgreSQL that was made anew does not get the name of a primary."""
 import re
 import signal
 import time
@@ -75,7 +75,7 @@ def test_a_primary_without_its_volume_is_barred_until_that_is_back(provider):
     team.lose_volume()
     team.wait_refused()
     said = " ".join(team.client.vipctl("status", json=False).stdout.split())
-    assert "another database" in said and f"promote {team.standby.name}:5432" in said, said
+    assert "another database" in said and "promote the standby that has the most" in said, said
     assert f"vipctl primary postgres.vip.internal:5432 {team.primary.address}" in said
     team.mount_volume()
     team.wait_used(team.primary)
@@ -125,7 +125,7 @@ def test_a_rebuilt_host_is_barred_and_its_standby_takes_over(provider):
 
 
 @pytest.mark.long
-def test_a_database_that_is_made_anew_while_its_standby_is_stopped_keeps_the_name(provider):
+def test_a_database_that_is_made_anew_while_its_standby_is_stopped_is_barred(provider):
     team = Team(provider)
     team.stop(team.standby)
     wait_until(lambda: "port closed" in [s["check"] for s in team.name(team.primary)["servers"]], "it has stopped")
@@ -134,7 +134,8 @@ def test_a_database_that_is_made_anew_while_its_standby_is_stopped_keeps_the_nam
     refused = f"{team.standby.address} port 5432: Connection refused"
     wait_until(lambda: refused in [s["output"] for s in team.name(team.standby)["servers"]], "its check has run again")
     team.lose_volume()
-    provider.skip(MINUTE)
+    team.wait_refused()
+    team.client.vipctl("primary", "postgres", team.primary.address)
     wait_until(lambda: team.system_id(team.primary).encode() in stored(team.client), "the record has the new one")
     team.wait_used(team.primary)
 

@@ -97,12 +97,13 @@ def check_content(b):
 
     # Pools are shown where there are any.
     assert b.run("document.getElementById('pools-panel').hidden")
-    text = b.run("""(() => { view.status.pools = [{name: "away", nodes: 0, wanted: 1, backends: []},
+    text = b.run("""(() => { view.status.pools = [{name: "away", nodes: 0, wanted: 1, backends: [], server_errors: ["host2 gave 5xx"]},
             {name: "dead", nodes: 1, wanted: 2, problem: "HAProxy does not run", backends: []}, {name: "web", nodes: 2, wanted: 0, backends: [
             {name: "shop", servers: 2, sessions: 3, requests: 1234, errors: 5}, {name: "cart", servers: 0, sessions: 0, requests: 0, errors: 0}]}];
         render(); return document.getElementById('pools').innerText; })()""")
     assert [line.split() for line in text.splitlines()[1:]] == [
-        ["away", "none", "not", "on", "this", "node"], ["dead", "1", "of", "2", "HAProxy", "does", "not", "run"],
+        ["away", "none", "not", "on", "this", "node"], ["host2", "gave", "5xx"],
+        ["dead", "1", "of", "2", "HAProxy", "does", "not", "run"],
         ["web", "2", "shop", "2", "3", "1.2k", "5"], ["cart", "0", "0", "0", "0"]], text
     assert b.run("document.getElementById('overlay-count').innerText") == "12"
     assert b.run("document.querySelectorAll('#graph .member').length") == 12

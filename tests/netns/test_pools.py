@@ -93,12 +93,6 @@ class Pools:
             return [nodes]
         return wait_until(serve, f"{n} nodes serve {port}", timeout)[0]
 
-    def wait_tasks(self, nodes, app):
-        """A new pool may open its port before its node knows which tasks it selects, and answers 503 until then."""
-        tasks = self.cluster.backends(app)
-        for node in nodes:
-            wait_until(lambda node=node: self.servers(node) == tasks, f"HAProxy on {node.name} has the tasks of {app}", 30)
-
 
 def pool(cluster, app="/web", port=80, **more):
     """To the tasks of an application, by their addresses."""
@@ -290,7 +284,6 @@ def test_two_halves(pools):
     document = selecting("^/web", count=2)
     pools.change("create", document)
     serving = pools.wait_serving(2)
-    pools.wait_tasks(serving, "/web")
     halves = [[serving[0], pools.private], [n for n in cluster.every_node if n not in (serving[0], pools.private)]]
     loads = [pools.client.load(f"{n.address}:80", connections=4, rate=500, new=20) for n in serving]
     for half, others in (halves, halves[::-1]):
@@ -567,7 +560,6 @@ def test_behind_a_load_balancer(pools):
     pools.change("create", selecting("^/web$", count=2))
     first = pools.wait_serving(2)
     in_time(wait_in_service(first, "in service"), 15, "nodes are in service")
-    pools.wait_tasks(first, "/web")
     load = pools.client.load("10.0.0.1:82", connections=4, rate=500, new=20)
     [third] = set(pools.public) - set(first)
     first[0].kill_vipd()
@@ -590,7 +582,7 @@ def test_a_task_on_an_unreachable_agent_stays_in_its_pool_until_it_ends(pools):
     deploy_named(cluster, "/web", "web", 4)
     pools.change("create", selecting("/web", count=3))
     backends = set(cluster.backends("/web"))
-    pools.wait_tasks([node], "/web")
+    wait_until(lambda: pools.servers(node) == backends, "HAProxy has the tasks", 30)
     task = next(t for t in cluster.tasks("/web") if t["address"] == pools.private.address)
 
     def is_known():

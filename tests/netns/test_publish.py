@@ -127,7 +127,8 @@ def test_a_follower_frees_the_tasks_that_it_has_polled(overlay):
 
 @pytest.mark.overlay(nodes=6)
 def test_leaders_change_restart_and_overlap(overlay):
-    with published(overlay) as m:
+    """Nobody polls, since no gap is as long as this time-out."""
+    with published(overlay, publisher_timeout="15s") as m:
         first, second = overlay.nodes[:2]
         since = time.monotonic()
         before = m.agents_begun()
@@ -197,7 +198,7 @@ def test_the_publisher_is_killed_as_it_publishes(overlay):
 
 @pytest.mark.overlay(nodes=5)
 def test_without_a_publisher_they_poll_and_come_back(overlay):
-    with published(overlay, n_masters=2, publisher_timeout="6s") as m:
+    with published(overlay, n_masters=2) as m:
         first = overlay.nodes[0]
         since = time.monotonic()
         first.stop(signal.SIGKILL)
@@ -205,7 +206,7 @@ def test_without_a_publisher_they_poll_and_come_back(overlay):
             wait_until(lambda n=n: m.mode(n) == "polling", f"{n} polls", 15, 0.1)
         m.set_truth(2)
         m.wait_all_hold(2, overlay.others(first))
-        first.start(**m.options, publisher_timeout="6s")
+        first.start(**m.options)
         m.wait_modes(first, timeout=30)
         before = m.agents_polls()
         time.sleep(4)
@@ -256,7 +257,7 @@ def test_subscribed_beside_the_master_published_to_all(overlay):
 
         everywhere(["raw", {"document": None}], *(["agent", {"hostname": n.address}] for n in overlay.nodes), app(1))
         lead(first)
-        overlay.start(**{**m.options, "mesos_api": "auto", "poll_interval": "1h"})
+        overlay.start(**{**m.options, "mesos_api": "auto", "poll_interval": "1h", "publisher_timeout": "15s"})
         m.wait_modes(first)
         m.wait_all_hold(1)
         begun, took = m.agents_begun(), []
@@ -323,7 +324,7 @@ def test_services_beside_mesos(overlay):
     def offered(node):
         return {v["vip"] for v in node.get("/v1/table") if ".example.net" in v["vip"]}
     with Masters(overlay, 1) as m:
-        options = {**m.options, "publisher_timeout": "6s", "services_zone": "example.net"}
+        options = {**m.options, "services_zone": "example.net"}
         m.lead(master)
         m.set_truth(1)
         offering.start(**options, services_dir=folder)

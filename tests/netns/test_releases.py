@@ -24,7 +24,7 @@ MAY_BE_NULL = (".gossip.severed_by_peer number",)
 # Texts of the program that only look like metrics: names in HAProxy's configuration.
 NO_METRICS = {"metric vipd_allowed", "metric vipd_proxy"}
 # The exceptions that docs/reference/compatibility.md and upgrades.md name.
-NEW_DEFAULTS = {"masquerade": "auto", "dead_confirm": "15s", "close_public": "yes"}
+NEW_DEFAULTS = {"masquerade": "auto", "dead_confirm": "15s", "close_public": "yes", "publisher_timeout": "6s"}
 
 
 def each(releases):

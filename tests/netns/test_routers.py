@@ -68,6 +68,9 @@ def test_a_pool_serves_only_the_routers_that_it_understands(own_cluster):
                             "-w", "%{redirect_url}", *options, url]).stdout
         return None if "No server is available" in text else text.split()[-1]
 
+    def down():
+        return {s["site"] for s in node.status()["sites"]["list"] if s["standing"] == "down"}
+
     with running(Docker, node) as docker:
         node.start_vipd(kernel="none", masters=None, key_file=own_cluster.new_key(), ingress_role="slave_public",
                         ingress_dir=folder, **docker.options())
@@ -84,6 +87,7 @@ def test_a_pool_serves_only_the_routers_that_it_understands(own_cluster):
             assert get(url) is None, url
         wait_until(lambda: {get("http://shop.test/") for _ in range(6)} == {"shop:80"}, "the twin gets no requests")
         assert get("http://x/", "-H", "Host: secure.test:HTTPS:80") is None
+        assert down() == {"admin.test", "mutual.test", "zip.test", "twin.test"}
         status = text_on(node, "status")
         for name in "admin", "mutual", "lan", "zip", "till":
             assert f"router {name} is left out" in status
@@ -99,6 +103,12 @@ def test_a_pool_serves_only_the_routers_that_it_understands(own_cluster):
         start(docker, "login", [], router("login", "Host(`api.test`) && Path(`/login`)"))
         wait_until(lambda: get("http://api.test/login") is None, "the path is closed", PATIENCE)
         assert get("http://api.test/") == "store:9000"
+
+        start(docker, "canary", [80], router("trial", "(Host(`ui.test`) || Host(`new.test`)) && Header(`X`, `1`)"))
+        start(docker, "guard", [], router("guard", r"HostRegexp(`^[a-z]pi\.test$`)", middlewares="staff", priority=99))
+        wait_until(lambda: down() == {"admin.test", "mutual.test", "twin.test", "api.test", "new.test"}, "two more")
+        wait_until(lambda: get("http://api.test/") is None, "its visitors fail", PATIENCE)
+        assert "router trial is left out" in text_on(node, "status") and get("http://ui.test/") == "store:9001"
 
 
 @pytest.mark.long

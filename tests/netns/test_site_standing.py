@@ -6,7 +6,7 @@ import re
 import types
 
 import pytest
-from cluster import VIPCTL, ask_vipd, wait_until
+from cluster import VIPCTL, ask_vipd, listening_ports, wait_until
 from public import Public
 from sites import DAY, SHOP, Signer, Sites
 
@@ -201,3 +201,50 @@ def test_why_knows_pools_and_their_applications(own_cluster):
         node.run("nft 'add table ip t; add chain ip t c { type filter hook output priority 0; };"
                  "add rule ip t c tcp dport 31000-32000 reject with tcp reset'")
     wait_standing([c.master], "down")
+
+
+@pytest.mark.long
+def test_a_pool_runs_without_a_port_for_statistics_that_is_taken(sites):
+    def notes():
+        return [p["severity"] for p in sites.public.status()["problems"]["list"] if p["id"] == "pool-stats-port"]
+
+    def start_other():
+        other = sites.public.spawn("other", ["/usr/bin/python3", "-m", "http.server", "9090"])
+        wait_until(lambda: 9090 in listening_ports(other.pid), "another program has the port")
+        return other
+
+    other = start_other()
+    assert "port 9090" in sites.expose("web:8080", SHOP)
+    assert sites.curl("/").status == 200 and notes() == ["note"]
+    assert "port 9090" in sites.vipctl("pool", "status", "public")
+    assert "stats" not in sites.vipctl("pool", "endpoints", "public")
+
+    other.kill()
+    sites.apps["web"].kill()
+    wait_until(lambda: sites.vipctl("pool", "status", "public", status=1), "vipd has compared HAProxy's state")
+    start_other().kill()  # HAProxy has not taken the port while that program restarted.
+
+    sites.run_app("web", 8080)
+    sites.expose("web:8080", "blog.example.com")
+    assert sites.curl(f"http://{sites.public.address}:9090/_haproxy_health_check").status == 200
+    assert notes() == []
+
+
+@pytest.mark.long
+def test_every_view_names_the_server_that_gives_some_errors(sites):
+    def is_told():
+        assert [sites.curl(path).status for path in ("/status?n=500", "/", "/")] == [500, 200, 200]
+        return re.search(f"Warning: {words}", sites.vipctl("why", f"https://{SHOP}/"))
+    server = f"{sites.private.address}:8080"
+    words = rf"(\S+) \({server}\) gave 5xx for (\d+) of (\d+) requests to {SHOP}"
+    sites.expose("web:8080", SHOP)
+    sites.expose("web:8080", "blog.example.com")
+    host, n_errors, n_answers = wait_until(is_told, "why warns of the server", 40, 0.3).groups()
+    assert 10 <= int(n_errors) < int(n_answers) / 2
+    assert "5xx" not in sites.vipctl("why", "https://blog.example.com/")
+    assert re.search(words, sites.vipctl("pool", "status", "public"))
+    for node in sites.public, sites.private:
+        [text] = node.status()["pools"][0]["server_errors"]
+        assert re.match(words, text)
+    labels = f'pool="public",backend="{SHOP}",host="{host}",server="{server}"'
+    assert f"vipd_pool_server_recent_5xx{{{labels}}} " in ask_vipd(sites.public.socket, "/metrics")[1].decode()

@@ -108,6 +108,8 @@ class Row(typing.NamedTuple):
             return "it is served, but why does not say OK" if self.pool.status == 200 and not self.ok else None
         if self.pool.status == 200 and self.traefik.status == 404 and self.request.labels.name in LENIENT:
             return None
+        if self.request.labels.name == "canary" and self.request.header and self.pool.place == "canary-1:80":
+            return None  # A condition closes nothing, so the testers get the live site.
         if self.pool.status == 200:
             return "ANOTHER BACKEND" if self.traefik.status == 200 else "SERVES WHAT TRAEFIK REFUSES"
         if self.pool.place:

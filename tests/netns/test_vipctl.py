@@ -16,7 +16,7 @@ from timing import TooSlow, in_time
 # What a command that needs more is given; each of the others runs without arguments.
 ARGUMENTS = {"vip": ["9.9.9.9"], "why": ["9.9.9.9:80"], "table": ["--state={document}"], "watch": ["--once"],
              "top": ["--once"], "flush": ["--yes"], "pool": ["list"], "expose": ["1.2.3.4:80", "--on=0.0.0.0:80"],
-             "forget": ["10.9.0.2"], "unexpose": ["shop.example.com"]}
+             "forget": ["10.9.0.2"], "unexpose": ["shop.example.com"], "wait": [":8080"]}
 # They need no vipd.
 OFFLINE = {"keygen", "table", "version", "doctor", "offer", "withdraw"}
 # One JSON document a line.

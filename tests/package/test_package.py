@@ -242,7 +242,6 @@ def test_systemd_resolved_asks_it_and_resolves_other_names_as_before(machine):
     machine.run("resolvectl revert vipd0; systemctl restart systemd-resolved")
     wait_until(resolves, "a new systemd-resolved is told, too", PATIENCE, 0.5)
     assert resolves_others(machine)
-    assert "run vipd-setup-dns" in machine.run("vipctl doctor", check=False).stdout
 
 
 def test_containers_resolve_all_names_through_systemd_resolved(machine):
@@ -460,6 +459,12 @@ def test_a_unit_offers_its_service_as_the_guide_says(machine):
     before = machine.show("redis", "MainPID")
     machine.run("systemctl kill -s KILL redis")
     wait_until(lambda: machine.show("redis", "MainPID") not in (before, "0") and works(), "it is back", PATIENCE, 0.5)
+    machine.path("/run/systemd/system/redis.service.d").mkdir()
+    machine.path("/run/systemd/system/redis.service.d/once.conf").write_text("[Service]\nRestart=no\n")
+    machine.run("systemctl daemon-reload && systemctl kill -s KILL redis")
+    wait_until(lambda: "has crashed" in machine.run("vipctl vip redis", check=False).stdout, "it stays as crashed")
+    machine.run("systemctl start redis")
+    wait_until(works, "it is back", PATIENCE, 0.5)
     machine.run("systemctl stop redis; systemctl reset-failed")
     wait_until(lambda: "redis" not in machine.run("vipctl vips", check=False).stdout, "it is withdrawn")
 

@@ -132,7 +132,7 @@ def test_each_cause_has_its_fix(world, hosts):
     second.run("systemctl stop systemd-resolved; rm /etc/resolv.conf; echo nameserver 10.0.0.1 >/etc/resolv.conf")
     try:
         said = says(second, f"join {token}")
-        assert "is a member" in said and "names of VIPs do not resolve" in said and "systemd-resolved" in said
+        assert "is a member" in said and ".vip.internal resolve" in said
     finally:
         second.run("systemctl start systemd-resolved; ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")
 

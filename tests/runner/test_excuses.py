@@ -292,3 +292,9 @@ def test_a_flow_stays_with_a_host_that_boots_at_once(is_brief, failure, excuse):
     (of_a("pause", 10), 110.5, None), (of_a("shutdown", 1.5), 102, None)])
 def test_a_name_may_lack_a_family_after_a_pause_that_woke_no_backup(outages, began, excuse):
     assert verdicts(outages, record("lookup", "standby", began, error="No address")) == [excuse]
+
+
+@pytest.mark.parametrize("began, excuse", [(108, excuses.CUT_OFF), (110, None)])
+def test_a_task_stays_in_the_kernel_of_a_host_without_vipd(began, excuse):
+    week = Week(BACKENDS, (), [*of_a("restart", 2), Outage("no vipd", ("c",), 99, ended=109)], checked=True)
+    assert [r["excuse"] for r in week.failures([record("new", "web", began, error="ECONNREFUSED")])] == [excuse]

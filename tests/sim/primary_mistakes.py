@@ -27,12 +27,18 @@ MISTAKES = [
      "3: "),
     ("rules.c", "ROLE_TIED : ROLE_WAITING", "ROLE_TIED : ROLE_STANDBY",
      "4: the holder's connections are cut"),
-    ("rules.c", "STANDING_HOLDS && shows_other_database", "STANDING_HOLDS && false && shows_other_database",
+    ("rules.c", "s->system_id && s->system_id != recorded_id(r)", "false",
      "1: a node uses a holder that has come back with another database"),
-    ("rules.c", "own->system_id != recorded_id(r) ||", "",
+    ("rules.c", "return s->system_id == recorded_id(r) &&", "return",
      "1: a server takes the name back with another database"),
-    ("rules.c", "own->system_id != recorded_id(r) ||", "true ||",
+    ("rules.c", "!primary_has_data(r, v, own) ||", "true ||",
      "3: "),
+    ("rules.c", "s->passes && started_short(r, v, s)", "false",
+     "1: a node uses a holder that has come back with older data"),
+    ("rules.c", "!started_short(r, v, s);", "true;",
+     "1: a server takes the name back with older data"),
+    ("rules.c", "applied < p->earlier", "applied < p->applied",  # a position that a power cut can take back
+     "4: "),
 ]
 
 

@@ -13,6 +13,8 @@
 /* If a second primary passes this many health checks while the current one still works, vipd may refuse to fail over to
  * it without an operator's command. */
 #define PASSES_BESIDE 60
+/* A position is safe when the holder has passed for this long since: a minute, and the time of a check. */
+#define SAFE_AFTER (62 * SECOND)
 
 const char *const promises_limits[N_LIMITS] = {
 	[LIMIT_NOT_HEARD] = "a node that has not heard of a move acts on the record that it has",
@@ -42,6 +44,8 @@ const char *const promises_limits[N_LIMITS] = {
 	[LIMIT_OTHER_DATABASE] =
 		"a holder with another database than a second server may need the operator",
 	[LIMIT_NO_COPY] = "a holder's new database counts if no server shows the former one",
+	[LIMIT_OLDER_DATA] = "a holder that was given older data may need the operator",
+	[LIMIT_ALONE] = "a holder's older data counts if the name has no other server",
 };
 
 void promises_break(struct world *w, int node, const char *promise)
@@ -97,13 +101,20 @@ static bool sees_database(const struct host *h, uint64_t system_id)
 	return false;
 }
 
-/* Returns whether a node has a reason to bar a holder: that has had two databases, and differs from another server. */
+/* Returns whether a node has a reason to bar a holder: that has had two volumes, and has less than before or differs from
+ * another server. A node may also have heard of the holder's progress before it hears of its restart. */
 static bool may_bar(const struct world *w, int node, int holder)
 {
 	const struct host *h = &w->hosts[node];
+	const struct history *own = &w->promises->servers[holder];
+	const struct primary_start *start = &h->servers[holder].start;
 	uint64_t shown = h->servers[holder].system_id;
 
-	for (size_t i = 0; shown && w->promises->servers[holder].swapped && i < h->view.n; i++)
+	if (start->run && h->view.n > 1 &&
+		(excuse(w, LIMIT_OLDER_DATA, own->swapped && start->stored < own->most) ||
+			excuse(w, LIMIT_NOT_HEARD, start->run < own->last_run)))
+		return true;
+	for (size_t i = 0; shown && own->swapped && i < h->view.n; i++)
 		if (h->offered[i].system_id && h->offered[i].system_id != shown)
 			return excuse(w, LIMIT_OTHER_DATABASE, true);
 	return false;
@@ -161,7 +172,7 @@ void promises_event(struct world *w, const struct event *e)
 	bool returns = e->kind == EVENT_PAUSE && !h->paused;
 
 	w->promises->changed_at = w->now;
-	if (e->kind == EVENT_SWAP_VOLUME)
+	if (e->kind == EVENT_SWAP_VOLUME || e->kind == EVENT_RESTORE)
 		w->promises->servers[e->who].swapped = true;
 	if (e->who < N_SERVERS && (!world_is_primary(w, e->who) || h->db.fails_once))
 		w->promises->servers[e->who].unwell_at = w->now;
@@ -198,6 +209,7 @@ void promises_started(struct world *w, int node)
 		return;
 	p->servers[node].n_standby = p->servers[node].n_counted = 0;
 	p->servers[node].met_holder = false;
+	p->servers[node].seen = p->servers[node].sampled = 0;
 }
 
 void promises_power_cut(struct world *w, int node)
@@ -211,7 +223,7 @@ void promises_power_cut(struct world *w, int node)
 		return;
 	if (w->now <= own->noticed_at + STORED_AFTER || h->paused)
 		own->noticed_at = 0;
-	own->served_id = 0;
+	own->served_id = own->had = 0;
 	own->doubted = true;
 }
 
@@ -290,6 +302,8 @@ void promises_checked(struct world *w, int server, enum answer answer)
 		own->n_failed = own->n_standby = own->n_counted = 0;
 	own->socket = w->hosts[server].db.socket;
 	own->checked_standby = world_is_standby(w, server);
+	own->last_run = MAX(own->last_run, w->hosts[server].result.start.run);
+	own->most = MAX(own->most, w->hosts[server].data.position.stored);
 	count_failures(w, server, answer);
 	count_standby(w, server, answer);
 }
@@ -303,6 +317,8 @@ static void note_served(struct world *w, int server)
 
 	if (!shown || only_holder(&h->news) != server || !w->promises->nodes[server].informed)
 		return;
+	if (primary_standing(&h->record, &h->view, &h->servers[server].id) == STANDING_LACKS_DATA)
+		return; /* It serves nobody. */
 	if (own->served_in == h->news.turn[server] &&
 		!excuse(w, LIMIT_NO_COPY,
 			own->served_id && h->view.waited && !sees_database(h, own->served_id)))
@@ -311,7 +327,48 @@ static void note_served(struct world *w, int server)
 	own->served_in = h->news.turn[server];
 }
 
-/* Returns whether a server's node has barred it for another database, and knows of no later holder. */
+/* Returns whether a server has restarted with less than it has had as the holder in the last turn that `h` knows. */
+static bool shows_older_data(const struct world *w, const struct host *h, int server)
+{
+	const struct history *own = &w->promises->servers[server];
+	const struct primary_start *start = &h->servers[server].start;
+
+	return own->had_in == last_turn(&h->news) && start->run > own->had_run &&
+	       start->stored < own->had;
+}
+
+/* Notes how far a holder has come for sure: to its position at the first pass of a run, at its last pass before it has
+ * stopped, and a minute ago. */
+static void note_position(struct world *w, int server)
+{
+	struct history *own = &w->promises->servers[server];
+	const struct host *h = &w->hosts[server];
+	uint64_t position = h->watch.last.position.stored;
+
+	if (only_holder(&h->news) != server || !w->promises->nodes[server].informed)
+		return;
+	if (own->had_in != h->news.turn[server] || excuse(w, LIMIT_ALONE, h->view.n == 1))
+		own->had = own->had_run = own->seen = own->sampled = 0;
+	own->had_in = h->news.turn[server];
+	if (h->view.n == 1 || may_bar(w, server, server))
+		return;
+	if (!position || !h->servers[server].passes) {
+		own->had = MAX(own->had, own->seen);
+		return;
+	}
+	own->seen = position;
+	if (own->had_run != h->watch.last.run) {
+		own->had_run = h->watch.last.run;
+		own->had = position;
+	} else if (own->sampled && w->now < own->sampled_at + SAFE_AFTER) {
+		return;
+	}
+	own->had = MAX(own->had, own->sampled);
+	own->sampled = position;
+	own->sampled_at = w->now;
+}
+
+/* Returns whether a server's node has barred it for a lack of data, and knows of no later holder. */
 static bool awaits_database(const struct world *w, int server)
 {
 	const struct news *news = &w->hosts[server].news;
@@ -326,8 +383,7 @@ void promises_resigned(struct world *w, int server)
 	if (only_holder(&h->news) != server && h->watch.last.answer != ANSWER_PASSES)
 		return; /* A standby has given way in a tie. */
 	if (!may_bar(w, server, server))
-		promises_break(
-			w, server, "4: a holder is barred although it has the same database");
+		promises_break(w, server, "4: a holder is barred although it has all its data");
 	/* Any other server of that turn has given way before. */
 	EACH_SERVER (s)
 		if (holds(&h->news, s))
@@ -344,6 +400,7 @@ void promises_before_step(struct world *w, int server)
 	own->met_holder |= sees_a_holder(w, server, false);
 	if (own->checked_standby)
 		note_standby(w->promises, server);
+	note_position(w, server);
 	if (w->mode == MODE_ANY || h->watch.last.answer != ANSWER_PASSES)
 		return;
 	note_served(w, server);
@@ -458,6 +515,9 @@ static void check_never_back(struct world *w, int server)
 		own->stood_by_in < own->served_in &&
 		w->hosts[server].result.system_id != own->served_id)
 		promises_break(w, server, "1: a server takes the name back with another database");
+	if (awaits_database(w, server) && own->stood_by_in < own->had_in &&
+		shows_older_data(w, &w->hosts[server], server))
+		promises_break(w, server, "1: a server takes the name back with older data");
 	if (must_wait(w, server))
 		promises_break(
 			w, server, "1: a node that has started does not wait for the holder");
@@ -612,8 +672,9 @@ static void check_no_stranger(struct world *w)
 	}
 }
 
-/* Checks that no node uses a holder that shows another database than it has served, while some server shows that one. */
-static void check_same_database(struct world *w, int node)
+/* Checks that no node uses a holder that shows older data than it has served, or another database while some server shows
+ * the former one. */
+static void check_same_data(struct world *w, int node)
 {
 	const struct host *h = &w->hosts[node];
 	const struct history *used = &w->promises->servers[h->uses];
@@ -624,6 +685,10 @@ static void check_same_database(struct world *w, int node)
 		!excuse(w, LIMIT_NOT_HEARD, h->document != w->hosts[h->uses].document))
 		promises_break(w, node,
 			"1: a node uses a holder that has come back with another database");
+	if (shows_older_data(w, h, h->uses) && !excuse(w, LIMIT_ALONE, h->view.n == 1) &&
+		!excuse(w, LIMIT_NOT_HEARD, h->document != w->hosts[h->uses].document))
+		promises_break(
+			w, node, "1: a node uses a holder that has come back with older data");
 }
 
 /* ---- when clients must reach a primary ---- */
@@ -686,7 +751,7 @@ static bool is_in_the_way(const struct world *w, int other, int server)
 				    : excuse(w, LIMIT_TWO_PRIMARIES, world_is_primary(w, other)));
 }
 
-/* Returns whether a server was barred for another database, and has the former one again. */
+/* Returns whether a server was barred for a lack of data, and has all of it again. */
 static bool has_database_back(const struct world *w, int server)
 {
 	const struct history *own = &w->promises->servers[server];
@@ -696,7 +761,7 @@ static bool has_database_back(const struct world *w, int server)
 		if (s != server && h->news.turn[s] == h->news.turn[server])
 			return false;
 	return awaits_database(w, server) && own->served_in == h->news.turn[server] &&
-	       h->system_id == own->served_id;
+	       h->data.system_id == own->served_id && h->result.start.stored >= own->most;
 }
 
 /* Returns whether vipd must send the database's clients to `server`: it runs as a primary, and no known limit of vipd
@@ -777,6 +842,6 @@ void promises_ticked(struct world *w)
 	check_no_stranger(w);
 	EACH_NODE (i)
 		if (is_serving(w, i))
-			check_same_database(w, i);
+			check_same_data(w, i);
 	check_followed(w);
 }

@@ -24,6 +24,8 @@ enum limit {
 	LIMIT_CUT_OFF,
 	LIMIT_OTHER_DATABASE,
 	LIMIT_NO_COPY,
+	LIMIT_OLDER_DATA,
+	LIMIT_ALONE,
 	N_LIMITS,
 };
 extern const char *const promises_limits[N_LIMITS];
@@ -46,8 +48,14 @@ struct history {
 	/* The database that the server served in its turn `served_in`; 0 if a power cut may have undone that. */
 	uint64_t served_id;
 	int served_in;
-	bool swapped;                       /* The server has had more than one database. */
-	bool checked_standby;               /* it was one at its last check */
+	/* Positions of the server as the holder of the turn `had_in`. It must not be used with less than `had`, which it
+	 * had in the run `had_run`. `seen` is that of its last passed check, and `sampled` that at the time `sampled_at`. */
+	uint64_t had, had_run, seen, sampled;
+	int had_in, sampled_at;
+	uint64_t most;        /* The highest position that a check of the server has seen. */
+	uint64_t last_run;    /* The last run in which the server has passed. */
+	bool swapped;         /* The server has had more than one volume. */
+	bool checked_standby; /* it was one at its last check */
 	int n_failed, n_standby, n_counted; /* checks in a row */
 };
 

@@ -11,6 +11,12 @@
 #define RESTART_TAKES 2
 #define RECOVERY_TAKES (8 * SECOND)
 #define BOOT_TAKES (2 * SECOND)
+/* The kernel writes a log that the database does not sync to the disk after this time. */
+#define SYNC_EVERY (30 * SECOND)
+/* The positions of the first database, of its backup, and of one that was made anew and filled. */
+#define FIRST_POSITION 1000
+#define BACKUP_POSITION 990
+#define FILLED_POSITION 2000
 
 static struct service_key id_of(int server)
 {
@@ -60,7 +66,7 @@ static void write_record(struct world *w, int node)
 {
 	struct host *h = &w->hosts[node];
 	struct version v = {w->versions[h->document].number + 1, node, h->record.n,
-		.database = h->record.database, .news = h->news};
+		.database = h->record.database, .progress = h->record.progress, .news = h->news};
 
 	for (size_t i = 0; i < v.n; i++)
 		v.entries[i] = h->record.entries[i];
@@ -75,8 +81,8 @@ static void take_document(struct world *w, struct host *h, int document)
 	struct primary_record told = {0};
 
 	set_document(w, h, document);
-	primary_record_merge(
-		&told, &(struct primary_record){v->n, v->entries, .database = v->database});
+	primary_record_merge(&told, &(struct primary_record){v->n, v->entries,
+					    .database = v->database, .progress = v->progress});
 	primary_record_merge(&h->record, &told);
 	if (primary_record_merge(&told, &h->record))
 		h->write_at = w->now + draw(w, 2);
@@ -173,14 +179,16 @@ static struct primary_server describe(struct host *h, int server, bool cut_off)
 		.unwatched = !p->known || p->n_unwatched >= SECOND,
 		.stale = p->n_unwatched >= STALE_AFTER,
 		.in_kernel = !h->heard && h->uses == server,
-		.system_id = p->result.system_id};
+		.system_id = p->result.system_id,
+		.start = p->result.start};
 }
 
 static bool is_same(const struct primary_server *a, const struct primary_server *b)
 {
 	return a->passes == b->passes && a->shaky == b->shaky && a->down == b->down &&
 	       a->unknown == b->unknown && a->unwatched == b->unwatched && a->stale == b->stale &&
-	       a->in_kernel == b->in_kernel && a->system_id == b->system_id;
+	       a->in_kernel == b->in_kernel && a->system_id == b->system_id &&
+	       a->start.run == b->start.run;
 }
 
 /* Returns what host `h` knows of a server, or NULL if `h` has heard that the server's service is withdrawn. */
@@ -239,7 +247,7 @@ static enum answer ask_database(const struct world *w, int server)
 		return db->primary ? ANSWER_PASSES : ANSWER_BROKEN;
 	EACH_SERVER (s)
 		if (world_is_primary(w, s) && reaches(w, server, s) &&
-			w->hosts[s].system_id == w->hosts[server].system_id)
+			w->hosts[s].data.system_id == w->hosts[server].data.system_id)
 			return ANSWER_STANDBY;
 	return w->mode == MODE_BUILT_IN ? ANSWER_DETACHED : ANSWER_STANDBY;
 }
@@ -251,28 +259,37 @@ static struct primary_attempt run_check(struct world *w, int server)
 	bool holds = answer == ANSWER_UNSURE && h->passed_with == h->db.socket;
 	bool ok = answer == ANSWER_PASSES || (holds && !h->db.slow);
 	bool slow = holds && h->db.slow && w->mode != MODE_ANY;
-	uint64_t system_id = answer == ANSWER_BROKEN ? 0 : h->system_id;
+	uint64_t system_id = answer == ANSWER_BROKEN ? 0 : h->data.system_id;
+	struct primary_start start = h->result.start;
+	struct primary_attempt attempt = {answer, h->db.socket, w->mode != MODE_PLAIN,
+		h->passed_before, w->mode == MODE_ELECTED};
 	bool shaky;
 
 	if (answer == ANSWER_UNSURE)
 		system_id = h->result.system_id;
+	if (answer == ANSWER_PASSES && w->mode == MODE_BUILT_IN) {
+		attempt.run = h->db.socket;
+		attempt.position = h->data.position;
+	}
+	if (attempt.run && attempt.run != start.run)
+		start = (struct primary_start){
+			attempt.run, attempt.position.stored, attempt.position.applied};
 	h->check_at = w->now + SECOND;
 	h->db.fails_once = false;
 	h->passed_with = ok || holds ? h->db.socket : 0;
-	h->passed_before |= ok;
+	attempt.passed_before = h->passed_before |= ok;
 	h->n_failed = ok ? 0 : answer_is_standby(answer) ? CHECK_FAILURES : h->n_failed + !slow;
 	shaky = slow || (!ok && h->n_failed < CHECK_FAILURES && h->result.passes);
 	shaky &= !h->withdrawn;
 	if (h->result.run != h->run || h->result.passes != (ok || shaky) ||
 		h->result.shaky != shaky || h->result.withdrawn != h->withdrawn ||
-		h->result.system_id != system_id) {
-		h->result = (struct result){
-			h->result.serial + 1, h->run, ok || shaky, shaky, h->withdrawn, system_id};
+		h->result.system_id != system_id || h->result.start.run != start.run) {
+		h->result = (struct result){h->result.serial + 1, h->run, ok || shaky, shaky,
+			h->withdrawn, system_id, start};
 		h->peers[server].result = h->result;
 		send_to_all(w, server);
 	}
-	return (struct primary_attempt){answer, h->db.socket, w->mode != MODE_PLAIN,
-		h->passed_before, w->mode == MODE_ELECTED};
+	return attempt;
 }
 
 static void step_own(struct world *w, int server)
@@ -378,6 +395,9 @@ static void cut_power(struct world *w, int node, int boots_at)
 	h->boots_at = boots_at;
 	h->paused = h->passed_before = h->result.passes = h->result.shaky = false;
 	h->db.socket = h->watch.standby_socket = h->result.system_id = 0;
+	h->result.start = (struct primary_start){0};
+	h->data.position.applied -= h->data.n_unsynced;
+	h->data.n_unsynced = 0;
 	h->uses = NOBODY;
 	EACH_SERVER (s)
 		h->peers[s].lapsed = true;
@@ -413,21 +433,32 @@ static bool toggle_vipd(struct world *w, int node)
 	if (h->stopped) {
 		start_vipd(w, node);
 	} else {
+		const struct service_key id = id_of(node);
+
+		if (primary_note_last(&h->watch, &h->record, &id))
+			write_record(w, node);
 		h->stopped = true;
 		h->stored = h->document;
 	}
 	return true;
 }
 
-static bool swap_volume(struct world *w, int server)
+static struct volume make_volume(uint64_t system_id, uint64_t position)
+{
+	return (struct volume){system_id, {position, position}};
+}
+
+/* Mounts the server's former volume if it has one, and otherwise `fresh`. */
+static bool swap_volume(struct world *w, int server, struct volume fresh)
 {
 	struct host *h = &w->hosts[server];
-	uint64_t former = h->unmounted_id;
+	const struct volume former = h->unmounted;
 
 	if (w->mode != MODE_BUILT_IN)
 		return false;
-	h->unmounted_id = former ? 0 : h->system_id;
-	h->system_id = former ?: ++w->n_sockets;
+	h->unmounted = former.system_id ? (struct volume){0} : h->data;
+	h->unmounted.n_unsynced = 0;
+	h->data = former.system_id ? former : fresh;
 	h->db.primary = true;
 	restart_database(w, server, 0);
 	return true;
@@ -456,7 +487,9 @@ static bool apply(struct world *w, const struct event *e)
 		restart_database(w, e->who, 0);
 		break;
 	case EVENT_SWAP_VOLUME:
-		return swap_volume(w, e->who);
+		return swap_volume(w, e->who, make_volume(++w->n_sockets, FILLED_POSITION));
+	case EVENT_RESTORE:
+		return swap_volume(w, e->who, make_volume(h->data.system_id, BACKUP_POSITION));
 	case EVENT_RESTART:
 	case EVENT_RECOVER:
 		restart_database(w, e->who, e->kind == EVENT_RECOVER ? RECOVERY_TAKES : 0);
@@ -510,6 +543,21 @@ bool world_apply(struct world *w, const struct event *e)
 
 /* ---- setting up and running the world ---- */
 
+/* A client on the server's own node writes once a second. */
+static void write_data(struct world *w, int server)
+{
+	struct host *h = &w->hosts[server];
+
+	if (w->now % SYNC_EVERY == 0)
+		h->data.n_unsynced = 0;
+	if (w->mode != MODE_BUILT_IN || w->now % SECOND || h->uses != server ||
+		!world_is_primary(w, server))
+		return;
+	h->data.position.stored += PRIMARY_RESTART_BYTES;
+	h->data.position.applied++;
+	h->data.n_unsynced++;
+}
+
 void world_tick(struct world *w)
 {
 	w->now++;
@@ -522,6 +570,8 @@ void world_tick(struct world *w)
 			h->db.socket = ++w->n_sockets;
 		h->withdrawn &= !h->db.socket;
 	}
+	EACH_SERVER (s)
+		write_data(w, s);
 	deliver(w);
 	EACH_NODE (i)
 		if (host_runs_vipd(&w->hosts[i]))
@@ -539,9 +589,9 @@ void world_init(struct world *w, enum mode mode, unsigned int seed, struct promi
 	EACH_NODE (i) {
 		struct host *h = &w->hosts[i];
 
-		*h = (struct host){.db.primary = i == 0 || mode == MODE_ANY,
-			.system_id = mode == MODE_BUILT_IN,
-			.uses = NOBODY};
+		*h = (struct host){.db.primary = i == 0 || mode == MODE_ANY, .uses = NOBODY};
+		if (mode == MODE_BUILT_IN)
+			h->data = make_volume(1, FIRST_POSITION);
 		EACH_SERVER (s)
 			h->servers[s].id = id_of(s);
 		start_vipd(w, i);

@@ -48,6 +48,7 @@ enum event_kind {
 	/* The server restarts as a primary with a database that was made anew, or with its former one again. Only
 	 * MODE_BUILT_IN has this event. */
 	EVENT_SWAP_VOLUME,
+	EVENT_RESTORE, /* The same, but the other volume has an old backup of the same database. */
 	EVENT_RECOVER, /* it crashes, and listens for a while before it answers */
 	EVENT_FAIL,    /* its check does, once */
 	EVENT_FULL,    /* begins or ends: its check cannot tell, or with `arg` runs out of time */
@@ -74,7 +75,7 @@ struct event {
 struct news {
 	int turn[N_SERVERS];
 	int barred_in
-		[N_SERVERS]; /* The last turn in which the server was barred for another database. */
+		[N_SERVERS]; /* The last turn in which the server was barred for a lack of data. */
 };
 
 /* One version of the cluster's document. */
@@ -83,6 +84,7 @@ struct version {
 	size_t n;
 	struct primary_entry entries[N_SERVERS];
 	struct primary_database database;
+	struct primary_progress progress;
 	struct news news;
 };
 
@@ -91,6 +93,14 @@ struct result {
 	int serial, run; /* `run` counts the starts of its vipd */
 	bool passes, shaky, withdrawn;
 	uint64_t system_id;
+	struct primary_start start;
+};
+
+/* The data of a server. All fields are zero unless the mode is MODE_BUILT_IN. */
+struct volume {
+	uint64_t system_id;
+	struct position position;
+	uint64_t n_unsynced; /* How much of `position.applied` a power cut takes back. */
 };
 
 struct database {
@@ -119,8 +129,7 @@ struct host {
 	struct peer peers[N_SERVERS];
 
 	struct database db;
-	/* The identifiers of the server's database, and of the one on its unmounted volume; 0 if there is none. */
-	uint64_t system_id, unmounted_id;
+	struct volume data, unmounted;
 	struct result result;
 	struct primary_watch watch;
 	int check_at, n_failed;

@@ -73,9 +73,9 @@ static void pass_time(struct run *r, int ticks)
 static bool happen(struct run *r, struct event e)
 {
 	static const char *const names[N_EVENT_KINDS] = {"promote", "demote", "stop", "withdraw",
-		"restart", "restart empty", "swap volume", "crash recovery", "failed check",
-		"full or not", "command", "power off or on", "pause or go on", "stop or start vipd",
-		"power cut of all", "split", "rough network or not"};
+		"restart", "restart empty", "swap volume", "restore or undo that", "crash recovery",
+		"failed check", "full or not", "command", "power off or on", "pause or go on",
+		"stop or start vipd", "power cut of all", "split", "rough network or not"};
 
 	if (r->promises.broken || !world_apply(&r->world, &e))
 		return false;
@@ -191,7 +191,7 @@ static void switch_over(struct run *r)
 
 	EACH_SERVER (s)
 		if (s != from) {
-			w->hosts[s].system_id = w->hosts[from].system_id;
+			w->hosts[s].data.system_id = w->hosts[from].data.system_id;
 			happen(r, (struct event){EVENT_DEMOTE, s});
 		}
 	pass_time(r, SECOND);

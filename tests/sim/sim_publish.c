@@ -237,7 +237,7 @@ static void start_nodes(struct cluster *c)
 		o.may_lead = i < MASTERS;
 		c->nodes[i] = publish_new(&o, now_of(c) - 10 * SEC);
 	}
-	publish_lead(c->nodes[0], now_of(c), c->table);
+	publish_lead(c->nodes[0], now_of(c), now_of(c), c->table);
 	for (unsigned i = 0; i < c->n; i++) {
 		struct peer_message unsent;
 
@@ -270,7 +270,7 @@ static void poll_leader(struct cluster *c)
 
 	*change = (struct change){.at = sim_now(c->sim), .after = xcalloc(c->n, sizeof(nsec_t))};
 	replace_tasks(c);
-	publish_lead(c->nodes[0], now_of(c), c->table);
+	publish_lead(c->nodes[0], now_of(c), now_of(c), c->table);
 	take_outputs(c, 0);
 	sim_app_drain(c->sim, 0);
 }

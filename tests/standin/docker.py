@@ -26,11 +26,12 @@ ANSWERS = {
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        self.send_response(200)
-        self.end_headers()
-        if self.path.startswith("/v1.41/events"):
-            signal.pause()
         answers = ANSWERS | (json.loads(pathlib.Path(*FILE).read_text()) if FILE else {})
+        is_stream = self.path.startswith("/v1.41/events")
+        self.send_response(200 if is_stream or self.path in answers else 404)
+        self.end_headers()
+        if is_stream:
+            signal.pause()
         self.wfile.write(json.dumps(answers.get(self.path)).encode())
 
     def log_message(self, *_):

@@ -7,6 +7,7 @@ does, and behind it agents that really run their tasks' commands.
 
 What vipd sees:  GET /state, /master/state (and POST /api/v1 GET_STATE), gzip when accepted,
                  POST /api/v1 SUBSCRIBE: events of all that changes, with heartbeats,
+                 GET /health, and /slaves with a filter that matches nothing,
                  307 with `Location: //HOST:PORT/state` when another master leads, 503 when none does;
                  the same below /mesos, as behind DC/OS' Admin Router; 401 without the `authorization`.
                  At an agent's port 5051, after the operation `start_agent`: POST /api/v1 GET_TASKS.
@@ -1062,7 +1063,11 @@ class Handler(BaseHTTPRequestHandler):
         path = self.api_path()
         if path in ("/state", "/master/state", "/state.json", "/master/state.json"):
             self.answer_poll("/state", lambda c: c.state(self.server.pid))
+        elif path in ("/slaves", "/master/slaves"):
+            if not self.is_turned_away("/slaves"):  # vipd asks only for an agent that does not exist
+                self.send_body(200, b'{"slaves":[],"recovered_slaves":[]}', "application/json")
         elif path in ("/health", "/master/health"):
+            self.control.shown.append(self.headers.get("Authorization"))
             self.send_body(200, b"", "text/plain")
         else:
             self.send_body(404, b"", "text/plain")

@@ -99,9 +99,14 @@ static void set_table(struct world *w, const struct vip_table *table)
 	checker_set_table(w->checker, &(struct readiness_table){.table = table});
 }
 
+static enum port_state state_of(const struct world *w, const struct vip *vip)
+{
+	return readiness_get(checker_readiness(w->checker), vip, vip->backends).state;
+}
+
 static enum port_state get(const struct world *w)
 {
-	return readiness_get(checker_readiness(w->checker), &w->vip, &w->backend).state;
+	return state_of(w, &w->vip);
 }
 
 static void wait_until(struct world *w, enum port_state state)
@@ -131,6 +136,74 @@ static void test_old_answers_of_probes_end(void **state)
 	close(fd);
 }
 
+/* Two VIPs whose backends are different tasks at the port of make_backend(). */
+struct two_names {
+	struct vip_backend backends[2];
+	struct vip vips[2];
+	struct vip_table both, only[2];
+};
+
+static void make_two_names(const struct world *w, struct two_names *t)
+{
+	for (size_t i = 0; i < 2; i++) {
+		t->backends[i] = w->backend;
+		t->backends[i].task = i ? "reads" : "writes";
+		t->vips[i] = w->vip;
+		t->vips[i].key.port += i;
+		t->vips[i].backends = &t->backends[i];
+		t->only[i] = (struct vip_table){.n_vips = 1, .vips = &t->vips[i]};
+	}
+	t->both = (struct vip_table){.n_vips = 2, .vips = t->vips};
+}
+
+static void wait_for_both(struct world *w, const struct two_names *t, enum port_state state)
+{
+	for (nsec_t end = now_ns() + PATIENCE;
+		state_of(w, &t->vips[0]) != state && state_of(w, &t->vips[1]) != state;) {
+		assert_true(now_ns() < end);
+		assert_true(sd_event_run(w->loop, 1000000) >= 0);
+	}
+	assert_int_equal(state_of(w, &t->vips[0]), state);
+	assert_int_equal(state_of(w, &t->vips[1]), state);
+}
+
+static void test_all_names_at_a_port_learn_what_its_probe_finds(void **state)
+{
+	struct world *w = *state;
+	int fd = make_backend(w);
+	struct two_names t;
+
+	make_two_names(w, &t);
+	assert_int_equal(listen(fd, 100), 0);
+	assert_int_equal(open_world(w), 0);
+	set_table(w, &t.both);
+	wait_for_both(w, &t, PORT_LISTENING);
+	close(fd);
+	wait_for_both(w, &t, PORT_STOPPED);
+}
+
+/* Otherwise a closed port would get connections again, until the next probe. */
+static void test_a_name_keeps_its_result_when_another_leaves_the_port(void **state)
+{
+	struct world *w = *state;
+	int fd = make_backend(w);
+	struct two_names t;
+
+	make_two_names(w, &t);
+	assert_int_equal(open_world(w), 0);
+	for (size_t i = 0; i < 2; i++) {
+		set_table(w, &t.both);
+		wait_for_both(w, &t, PORT_NOT_YET);
+		set_table(w, &t.only[i]);
+		while (sd_event_run(w->loop, 0) > 0)
+			assert_int_equal(state_of(w, &t.vips[i]), PORT_NOT_YET);
+		set_table(w, &t.both);
+		while (sd_event_run(w->loop, 0) > 0)
+			assert_int_equal(state_of(w, &t.vips[i]), PORT_NOT_YET);
+	}
+	close(fd);
+}
+
 /* The overlay is opened anew then. What the checker has of it stays valid, as sanitizers see. */
 static void test_this_node_moves(void **state)
 {
@@ -154,6 +227,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_old_answers_of_probes_end, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_all_names_at_a_port_learn_what_its_probe_finds, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_name_keeps_its_result_when_another_leaves_the_port, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_this_node_moves, set_up, tear_down),
 	};
 

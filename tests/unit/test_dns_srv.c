@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Tests SRV records and their targets. libresolv parses the responses. */
+/* Tests SRV records, their targets, and the names for all instances. libresolv parses the responses. */
 #include <arpa/inet.h>
 #include <arpa/nameser.h>
 #include <setjmp.h>
@@ -12,6 +12,7 @@
 
 #include "agent/base/util.h"
 #include "agent/dns/dns_message.h"
+#include "agent/table/notes.h"
 
 #define OWN ".vip.internal"
 #define MESOS ".l4lb.thisdcos.directory"
@@ -299,6 +300,115 @@ static void test_the_work_of_a_query_is_bounded(void **state)
 	assert_many(PLAIN, 10, true, 512);
 }
 
+/* ---- the names for all instances ---- */
+
+#define ALL "db.all" OWN
+
+static struct vip_backend instance(const char *address, uint16_t port, const char *task)
+{
+	return (struct vip_backend){.address = address_of(address), .port = port, .task = task};
+}
+
+static struct vip vip_of(const char *name, const char *address, uint16_t port,
+	struct vip_backend *backends, size_t n)
+{
+	return (struct vip){{address_of(address), port, IPPROTO_TCP}, name, .n_backends = n,
+		.backends = backends};
+}
+
+/* The kernel has the VIPs, but no backend. */
+static void set_table(struct vip *vips, size_t n, unsigned int lacks)
+{
+	static struct vip_table table;
+
+	table = (struct vip_table){.n_vips = n, .vips = vips, .lacks = lacks};
+	dns_zone_free((struct dns_zone *)f.source.zone);
+	f.source.zone = dns_zone_new(&table, 1);
+	f.source.table = &table;
+	for (size_t i = 0; i < n; i++)
+		assert_non_null(kernel_state_service(f.state, &vips[i].key));
+}
+
+static void test_all_lists_each_instance_once(void **state)
+{
+	struct vip_backend four[] = {instance("10.0.0.5", 80, "a"), instance("10.0.0.5", 81, "b"),
+		instance("10.0.0.6", 80, "c"), instance("10.0.0.7", 80, "stops")};
+	struct vip_backend admin[] = {instance("10.0.0.5", 90, "a")};
+	struct vip_backend six[] = {instance("fd00::5", 80, "a"), instance("fd00::6", 80, "c"),
+		instance("fd00::8", 80, "only6")};
+	struct vip vips[] = {vip_of("db" OWN, "11.0.1.1", 80, four, 4),
+		vip_of("db" OWN, "11.0.1.1", 90, admin, 1),
+		vip_of("db" OWN, "fd01:c::1", 80, six, 3)};
+
+	four[0].local_address = address_of("172.17.0.2");
+	four[3].weight_reason = WEIGHT_KILLING;
+	six[1].notes = &(struct backend_notes){.is_ipv6_spare = true};
+	set_table(vips, ARRAY_SIZE(vips), 0);
+	assert_answer(ALL, ns_t_a, ALL " 10.0.0.5;" ALL " 10.0.0.6;");
+	assert_answer(ALL, ns_t_aaaa, ALL " fd00::5;" ALL " fd00::8;");
+	assert_answer(ALL, ns_t_any, ALL " 10.0.0.5;");
+	assert_answer(ALL, ns_t_txt, "");
+	assert_answer("_80._tcp." ALL, ns_t_srv,
+		"256 80 0a000005.addr" OWN ";256 81 0a000005.addr" OWN ";256 80 0a000006.addr" OWN
+		";256 80 " HEX6 ".addr" OWN ";");
+	assert_answer("_90._tcp." ALL, ns_t_srv, "256 90 0a000005.addr" OWN ";");
+	assert_answer("_90._tcp." ALL, ns_t_a, "");
+	assert_int_equal(ask("_db._tcp.all" OWN, ns_t_srv, PLAIN), ns_r_noerror);
+	assert_int_equal(ns_msg_count(f.msg, ns_s_an), 5);
+	f.id = 1;
+	assert_answer(ALL, ns_t_a, ALL " 10.0.0.6;" ALL " 10.0.0.5;");
+}
+
+static void test_which_names_for_all_exist(void **state)
+{
+	struct vip_backend one[] = {instance("10.0.0.5", 80, "a")};
+	struct vip vips[] = {vip_of("db" OWN, "11.0.1.1", 80, one, 1),
+		vip_of("db.marathon" MESOS, "11.0.1.2", 80, one, 1),
+		vip_of(ALL, "11.0.1.3", 80, one, 1)};
+
+	set_table(vips, 2, 0);
+	assert_answer("db.marathon.all" MESOS, ns_t_a, "db.marathon.all" MESOS " 10.0.0.5;");
+	assert_answer("marathon.all" MESOS, ns_t_a, "");
+	assert_answer("all" OWN, ns_t_a, "");
+	assert_answer("_tcp.all" OWN, ns_t_srv, "");
+	assert_int_equal(ask("no.all" OWN, ns_t_a, PLAIN), ns_r_nxdomain);
+	assert_int_equal(ask("db.all.all" OWN, ns_t_a, PLAIN), ns_r_nxdomain);
+	assert_int_equal(ask("db\\003all" OWN, ns_t_a, PLAIN), ns_r_nxdomain);
+	set_table(vips, 2, TABLE_SERVICES);
+	assert_int_equal(ask(ALL, ns_t_a, PLAIN), ns_r_servfail);
+	set_table(vips, 3, 0);
+	assert_answer(ALL, ns_t_a, ALL " 11.0.1.3;");
+	f.unreachable = "11.0.1.3";
+	assert_int_equal(ask(ALL, ns_t_a, PLAIN), ns_r_nxdomain);
+}
+
+static void assert_all(int how, int n, bool truncated)
+{
+	assert_int_equal(ask(ALL, ns_t_a, how), ns_r_noerror);
+	assert_int_equal(ns_msg_count(f.msg, ns_s_an), n);
+	assert_int_equal(ns_msg_getflag(f.msg, ns_f_tc), truncated);
+}
+
+static void test_many_instances(void **state)
+{
+	static struct vip_backend many[1000];
+	struct vip vip = vip_of("db" OWN, "11.0.1.1", 80, many, ARRAY_SIZE(many));
+
+	for (size_t i = 0; i < ARRAY_SIZE(many); i++)
+		many[i] =
+			(struct vip_backend){.address = {AF_INET, {10, 1, i >> 8, i}}, .task = "a"};
+	set_table(&vip, 1, 0);
+	f.source.seed = UINT32_MAX;
+	assert_all(PLAIN, 29, true);
+	assert_all(4096, 74, true);
+	assert_all(STREAM, 1000, false);
+	f.source.client = address_of("192.0.2.1");
+	assert_all(4096, 6, true);
+	assert_true(f.n <= f.n_query + DNS_GROWTH_MAX);
+	f.source.is_caught = f.source.lacks_tcp = true;
+	assert_all(PLAIN, 29, false);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -311,6 +421,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_the_seed_chooses_what_fits, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			test_the_work_of_a_query_is_bounded, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_all_lists_each_instance_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_which_names_for_all_exist, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_many_instances, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1412,6 +1412,29 @@ static void test_a_name_stays_with_its_owner(void **state)
 	}
 }
 
+static void test_a_crashed_container_reserves_no_name(void **state)
+{
+	struct world w = world_new();
+
+	answer(&w.a, "/version", "{'ApiVersion': '1.41'}");
+	set_container(&w.a, "1.41", "'vipd.vip': 'web:80'", "monday");
+	answer(&w.a, "/v1.41/containers/json", "[]");
+	answer(&w.a, "/v1.41/containers/c1/json", "{'State': {'Status': 'exited', 'ExitCode': 2}}");
+	assert_true(read_at(&w.a, &driver_docker, NULL, NOW));
+	/* Earlier releases skip a line that begins with this word. */
+	HAS(&w.a, "\ncrashed tcp 4000 web:80 one 0\n");
+	LACKS(&w.a, "tagged");
+	w.now = NOW + OWNERS_KEPT + 1;
+	expect_hosts(&w, "web:80", "1");
+	assert_int_equal(w.table->vips->backends->weight, 0);
+	run_job(&w.b, "guest", "'vipd.vip=web:81'", &w.a, w.now);
+	expect_hosts(&w, "web:81", "2");
+	expect_hosts(&w, "web:80", "");
+	run_job(&w.b, "guest", NULL, &w.a, w.now);
+	expect_hosts(&w, "web:80", "1");
+	world_done(&w);
+}
+
 static void test_files_win_unless_a_rule_lets_others_in(void **state)
 {
 	struct world w = world_new();
@@ -1640,6 +1663,7 @@ int main(void)
 		cmocka_unit_test(test_the_poller_tells_of_open_questions),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
+		cmocka_unit_test(test_a_crashed_container_reserves_no_name),
 		cmocka_unit_test(test_each_owner_has_a_budget),
 		cmocka_unit_test(test_a_host_name_has_one_owner),
 		cmocka_unit_test(test_only_its_owner_closes_a_path),

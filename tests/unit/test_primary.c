@@ -38,7 +38,7 @@ static void test_copies_merge_in_any_order(void **state)
 		for (int step = 0; step < 20; step++) {
 			struct primary_record *r = &copies[rand_r(&seed) % N];
 			const struct service_key id = id_of((size_t)rand_r(&seed) % N);
-			int what = rand_r(&seed) % 5;
+			int what = rand_r(&seed) % 6;
 
 			if (what == 0)
 				primary_record_give(
@@ -48,6 +48,12 @@ static void test_copies_merge_in_any_order(void **state)
 			else if (what == 4 && primary_record_term(r))
 				primary_record_set_database(
 					r, UINT64_MAX - (uint64_t)step % 3, (uint64_t)step % 2);
+			else if (what == 5 && primary_record_term(r))
+				primary_record_set_progress(
+					r, (struct primary_progress){id, .run = (uint64_t)step % 2,
+						   .stored = UINT64_MAX - (uint64_t)step % 3,
+						   .applied = (uint64_t)step % 5,
+						   .earlier = (uint64_t)step % 7});
 			else
 				primary_record_state(r, &id, what == 2);
 		}
@@ -75,11 +81,13 @@ static void test_what_is_no_entry_is_skipped(void **state)
 		"name tcp a:1\nlater 1\nserver 10.0.0.1 5432 2 0 0 17 root@a later\n"
 		"server 10.0.0.2 5432 -1 0 0 0 -\nserver 10.0.0.2 70000 3 0 0 0 -\n"
 		"server 10.0.0.2 5432 4294967295 0 0 0 -\nserver nobody 1 3 0 0 0 -\n"
+		"progress 10.0.0.1 5432 3 0 1 1 1 1 1\nprogress 10.0.0.1 5432 2 0 1 1 1 1\n"
 		"database 3 1 5 7\nserver 10.0.0.3 5432 3";
 	struct primary_record r = primary_record_parse(text, sizeof(text) - 1);
 
 	assert_int_equal(r.n, 1);
 	assert_int_equal(r.database.term, 0);
+	assert_int_equal(r.progress.term, 0);
 	assert_int_equal(primary_record_term(&r), 2);
 	assert_string_equal(r.entries[0].by, "root@a");
 	primary_record_done(&r);
@@ -109,6 +117,7 @@ struct group {
 	struct primary_view view;
 	struct primary_watch watches[N];
 	struct primary_attempt attempts[N];
+	uint64_t wall;
 };
 
 static int setup(void **state)
@@ -116,6 +125,7 @@ static int setup(void **state)
 	struct group *g = xcalloc(1, sizeof(*g));
 
 	g->view = (struct primary_view){N, g->servers, .heard = true, .waited = true};
+	g->wall = 1;
 	for (size_t i = 0; i < N; i++) {
 		g->servers[i].id = id_of(i);
 		g->attempts[i] = (struct primary_attempt){.socket = 2, .passed_before = true};
@@ -133,6 +143,14 @@ static int teardown(void **state)
 	return 0;
 }
 
+/* Does for a server that tells a position what checks.c does. */
+static void take_start(struct primary_server *s, struct primary_attempt *a)
+{
+	a->run = a->position.stored ? a->socket : 0;
+	if (s->passes && s->start.run != a->run)
+		s->start = (struct primary_start){a->run, a->position.stored, a->position.applied};
+}
+
 /* Runs each server's check once, and applies the rules. `answers` has a character for each server: 'p' passes, 'P'
  * passes after a restart, 's' says "standby", '-' fails, and '.' is stopped. */
 static void run(struct group *g, const char *answers)
@@ -143,6 +161,7 @@ static void run(struct group *g, const char *answers)
 		g->attempts[i].answer = g->servers[i].passes ? ANSWER_PASSES
 					: answers[i] == 's'  ? ANSWER_STANDBY
 							     : ANSWER_BROKEN;
+		take_start(&g->servers[i], &g->attempts[i]);
 	}
 	for (size_t i = 0; i < N; i++) {
 		struct primary_attempt a = g->attempts[i];
@@ -151,7 +170,8 @@ static void run(struct group *g, const char *answers)
 			continue;
 		a.socket = answers[i] == '.' ? 0 : a.socket;
 		primary_watch_take(&g->watches[i], &g->record, &g->view, &g->servers[i], &a);
-		primary_step(&g->watches[i], &g->record, &g->view, &g->servers[i], 1);
+		primary_step(&g->watches[i], &g->record, &g->view, &g->servers[i], g->wall);
+		g->servers[i].copied = g->watches[i].told;
 	}
 	primary_follow_old(&g->record, &g->view);
 }
@@ -542,6 +562,351 @@ static void test_a_rebuilt_host_that_began_alone_is_barred_when_it_joins(void **
 	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
 }
 
+/* ---- servers with older data ---- */
+
+static void set_position(struct group *g, size_t i, uint64_t stored, uint64_t applied)
+{
+	g->attempts[i].position = (struct position){stored, applied};
+}
+
+/* Lets a minute pass, after which server 0 has come to this position. */
+static void advance(struct group *g, uint64_t position)
+{
+	g->wall += PRIMARY_PROGRESS_EVERY;
+	set_position(g, 0, position, position);
+	run(g, "ps.");
+}
+
+/* Server 0 holds the name. It is at 300, and was at 200 a minute ago. */
+static struct group *serve_data(void **state)
+{
+	struct group *g = *state;
+
+	set_position(g, 0, 100, 100);
+	repeat(g, "ps.", 2);
+	advance(g, 200);
+	advance(g, 300);
+	return g;
+}
+
+static void test_older_data_is_barred_until_all_is_back(void **state)
+{
+	struct group *g = serve_data(state);
+
+	set_position(g, 0, 299, 299);
+	expect(g, "P..", PRIMARY_BARRED, "xxx");
+	expect(g, "P..", PRIMARY_BARRED, "xxx");
+	set_position(g, 0, 0, 0);
+	expect(g, "P..", PRIMARY_BARRED, "xxx");
+	set_position(g, 0, 300, 300);
+	expect(g, "P..", PRIMARY_SERVED, "1xx");
+}
+
+static void test_the_last_position_before_a_stop_counts(void **state)
+{
+	struct group *g = serve_data(state);
+
+	set_position(g, 0, 310, 310);
+	run(g, "ps.");
+	run(g, ".s.");
+	set_position(g, 0, 305, 305);
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_power_cut_may_take_back_a_minute_of_the_binary_log(void **state)
+{
+	struct group *g = serve_data(state);
+
+	for (int i = 0; i < 3; i++) {
+		run(g, "...");
+		set_position(g, 0, 300, 200);
+		expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+	}
+	/* An old backup of a replica, which has written more to its own log. */
+	set_position(g, 0, 300 + PRIMARY_RESTART_BYTES, 199);
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_running_holder_may_reset_its_binary_log(void **state)
+{
+	struct group *g = serve_data(state);
+
+	set_position(g, 0, 301, 1);
+	set_position(g, 1, 0, 1);
+	expect(g, "ps.", PRIMARY_SERVED, "1xx");
+	assert_false(g->watches[1].behind);
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_new_writes_do_not_replace_lost_ones(void **state)
+{
+	struct group *g = serve_data(state);
+
+	set_position(g, 0, 250, 250);
+	run(g, "Ps.");
+	set_position(g, 0, 400, 400);
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+	primary_record_give(&g->record, &g->servers[0].id, 1, "operator");
+	expect(g, "ps.", PRIMARY_SERVED, "1xx");
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_machine_that_is_restored_with_its_memory_is_barred(void **state)
+{
+	struct group *g = serve_data(state);
+
+	run(g, "ps.");
+	set_position(g, 0, 150, 150);
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+	repeat(g, "ps.", 2);
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_single_server_and_any_may_go_back(void **state)
+{
+	struct group *g = serve_data(state);
+
+	g->view.n = 1;
+	set_position(g, 0, 50, 50);
+	expect(g, "P..", PRIMARY_SERVED, "1xx");
+	g->view.n = N;
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+	g->view.any = true;
+	set_position(g, 0, 5, 5);
+	expect(g, "Pp.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_database_that_was_made_anew_needs_no_standby_to_be_barred(void **state)
+{
+	struct group *g = *state;
+
+	show(g, "500");
+	serve_data(state);
+	/* pg_upgrade gives the database a new identifier, and carries its position on. */
+	show(g, "600");
+	expect(g, "P..", PRIMARY_SERVED, "1xx");
+	show(g, "700");
+	set_position(g, 0, 50, 50);
+	expect(g, "P..", PRIMARY_BARRED, "xxx");
+}
+
+static void test_the_position_of_a_rival_bars_nobody(void **state)
+{
+	struct group *g = serve_data(state);
+	CLEANUP(primary_record_done) struct primary_record other = {0};
+
+	primary_record_give(&other, &g->servers[1].id, 0, "");
+	primary_record_set_progress(
+		&other, (struct primary_progress){g->servers[1].id, .run = 99, .stored = 9000});
+	primary_record_merge(&g->record, &other);
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_rebuilt_host_that_began_alone_does_not_lower_the_position(void **state)
+{
+	struct group *g = serve_data(state);
+	CLEANUP(primary_record_done) struct primary_record alone = {0};
+
+	primary_record_give(&alone, &g->servers[0].id, 100, "");
+	for (uint64_t stored = 1; stored < 20; stored++)
+		primary_record_set_progress(&alone,
+			(struct primary_progress){g->servers[0].id, .run = 99, .stored = stored});
+	primary_record_merge(&g->record, &alone);
+	set_position(g, 0, 20, 20);
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_the_record_changes_once_a_minute_and_only_after_writes(void **state)
+{
+	struct group *g = serve_data(state);
+	uint32_t before = g->record.progress.serial;
+
+	for (uint64_t i = 1; i <= UINT64_C(10) * PRIMARY_PROGRESS_EVERY; i++) {
+		g->wall++;
+		set_position(g, 0, 300 + i, 300 + i);
+		run(g, "ps.");
+	}
+	assert_int_equal(g->record.progress.serial, before + 10);
+	for (int i = 0; i < 10; i++)
+		advance(g, 900);
+	assert_int_equal(g->record.progress.serial, before + 11);
+}
+
+static bool is_behind(struct group *g, uint64_t applied, uint64_t delay)
+{
+	g->attempts[1].position = (struct position){.applied = applied, .delay = delay};
+	run(g, "ps.");
+	return g->watches[1].behind;
+}
+
+static void test_a_standby_needs_what_the_holder_had_a_minute_ago(void **state)
+{
+	struct group *g = serve_data(state);
+
+	assert_false(is_behind(g, 200, 999));
+	assert_true(is_behind(g, 199, 0));
+	assert_true(is_behind(g, 299, 0));
+	assert_false(is_behind(g, 300, 0));
+	/* Without a position, its own word counts. */
+	assert_false(is_behind(g, 0, 120));
+	assert_true(is_behind(g, 0, 121));
+	assert_true(is_behind(g, 0, 61));
+	assert_false(is_behind(g, 0, 60));
+}
+
+static void test_an_unchecked_restart_waits_for_a_standby(void **state)
+{
+	struct group *g = serve_data(state);
+
+	g->servers[0].unwatched = true;
+	expect(g, "p..", PRIMARY_SERVED, "1xx");
+	g->view.restarted_unchecked = true;
+	expect(g, "p..", PRIMARY_MISSING, "0xx");
+	g->view.n = 1;
+	expect(g, "p..", PRIMARY_SERVED, "1xx");
+	g->view.n = N;
+	g->servers[1].streams = true;
+	expect(g, "ps.", PRIMARY_SERVED, "1xx");
+	g->servers[1].unwatched = true;
+	expect(g, "ps.", PRIMARY_MISSING, "0xx");
+}
+
+/* Lets server 1 come to this position as a standby of PostgreSQL. */
+static void copy_log(struct group *g, const char *answers, uint64_t position)
+{
+	g->attempts[1].position = (struct position){position, position, .is_log_copied = true};
+	g->servers[0].closed = answers[0] == '.';
+	run(g, answers);
+}
+
+/* Server 1 copies up to 400 while the holder's vipd is stopped. The holder then restarts at `position`. */
+static struct group *restart_after_unseen_writes(void **state, uint64_t position)
+{
+	struct group *g = serve_data(state);
+
+	g->servers[0].unwatched = true;
+	copy_log(g, "ps.", 300);
+	copy_log(g, "ps.", 350);
+	assert_int_equal(g->servers[1].copied.term, 0);
+	copy_log(g, ".s.", 400);
+	g->servers[0].unwatched = false;
+	set_position(g, 0, position, position);
+	return g;
+}
+
+static void test_what_a_standby_has_copied_counts(void **state)
+{
+	struct group *g = restart_after_unseen_writes(state, 399);
+
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+	/* The bar outlasts the standby. */
+	g->watches[1] = (struct primary_watch){0};
+	repeat(g, "p..", 2);
+	expect(g, "P..", PRIMARY_BARRED, "xxx");
+	set_position(g, 0, 400, 400);
+	expect(g, "P..", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_standby_may_copy_more_than_a_run_has_started_with(void **state)
+{
+	struct group *g = restart_after_unseen_writes(state, 400);
+
+	/* It has restarted without its vipd. That comes back, finds it at 400, but has not recorded the run yet. */
+	g->servers[0].unwatched = true;
+	g->servers[0].closed = false;
+	g->attempts[0].socket = g->record.progress.run;
+	copy_log(g, "ps.", 400);
+	copy_log(g, "ps.", 405);
+	copy_log(g, "-s.", 407);
+	copy_log(g, "Ps.", 410);
+	copy_log(g, "ps.", 420);
+	run(g, "p..");
+	g->servers[0].unwatched = false;
+	expect(g, "p..", PRIMARY_SERVED, "1xx");
+	copy_log(g, "ps.", 430);
+	copy_log(g, "ps.", 440);
+	expect(g, "p..", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_standby_that_is_ahead_since_an_earlier_term_bars_nobody(void **state)
+{
+	struct group *g = restart_after_unseen_writes(state, 350);
+
+	run(g, "Ps.");
+	primary_record_give(&g->record, &g->servers[0].id, 1, "operator");
+	for (int i = 0; i < 3; i++)
+		copy_log(g, "ps.", 400);
+	copy_log(g, ".s.", 400);
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_standby_of_another_primary_bars_nobody(void **state)
+{
+	struct group *g = serve_data(state);
+
+	copy_log(g, "psP", 500);
+	copy_log(g, "psp", 600);
+	copy_log(g, ".s.", 600);
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_replica_with_a_log_of_its_own_bars_nobody(void **state)
+{
+	struct group *g = serve_data(state);
+
+	for (uint64_t position = 500; position < 503; position++) {
+		set_position(g, 1, position, position);
+		run(g, "ps.");
+	}
+	run(g, "...");
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+}
+
+static enum primary_data data_at(struct group *g, const char *answers, size_t i, uint64_t position)
+{
+	set_position(g, i, position, position);
+	g->servers[i].closed = answers[i] == '.';
+	run(g, answers);
+	return g->watches[i].data;
+}
+
+static void test_a_holder_shows_its_data_in_any_role(void **state)
+{
+	struct group *g = serve_data(state);
+
+	assert_int_equal(data_at(g, "-s.", 0, 0), DATA_PRESUMED);
+	assert_int_equal(data_at(g, ".s.", 0, 0), DATA_UNCHECKED);
+	assert_int_equal(data_at(g, "-s.", 0, 0), DATA_UNCHECKED);
+	assert_int_equal(data_at(g, "-s.", 0, 300), DATA_PRESUMED);
+	assert_int_equal(data_at(g, "-s.", 0, 299), DATA_LACKING);
+	assert_int_equal(data_at(g, "ss.", 0, 299), DATA_LACKING);
+	/* After a promotion it must reach the new holder. */
+	set_position(g, 1, 310, 310);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(data_at(g, "sp.", 0, 299), DATA_LACKING);
+	assert_int_equal(data_at(g, "sp.", 0, 310), DATA_PRESUMED);
+}
+
+static void test_a_stopped_holder_is_an_ordinary_standby_after_a_switchover(void **state)
+{
+	struct group *g = serve_data(state);
+
+	assert_int_equal(data_at(g, ".s.", 0, 0), DATA_UNCHECKED);
+	set_position(g, 1, 310, 310);
+	repeat(g, ".p.", 2);
+	assert_int_equal(data_at(g, "sp.", 0, 300), DATA_PRESUMED);
+}
+
+static void test_a_replica_that_fails_its_check_is_measured_too(void **state)
+{
+	struct group *g = serve_data(state);
+
+	assert_int_equal(data_at(g, ".-.", 1, 200), DATA_PRESUMED);
+	assert_int_equal(data_at(g, ".-.", 1, 199), DATA_LACKING);
+	assert_int_equal(data_at(g, ".-.", 1, 300), DATA_PRESUMED);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -573,6 +938,27 @@ int main(void)
 		TEST(test_another_database_counts_if_no_server_has_the_first),
 		TEST(test_an_unknown_database_and_any_bar_nobody),
 		TEST(test_a_rebuilt_host_that_began_alone_is_barred_when_it_joins),
+		TEST(test_older_data_is_barred_until_all_is_back),
+		TEST(test_the_last_position_before_a_stop_counts),
+		TEST(test_a_power_cut_may_take_back_a_minute_of_the_binary_log),
+		TEST(test_a_running_holder_may_reset_its_binary_log),
+		TEST(test_new_writes_do_not_replace_lost_ones),
+		TEST(test_a_machine_that_is_restored_with_its_memory_is_barred),
+		TEST(test_a_single_server_and_any_may_go_back),
+		TEST(test_a_database_that_was_made_anew_needs_no_standby_to_be_barred),
+		TEST(test_the_position_of_a_rival_bars_nobody),
+		TEST(test_a_rebuilt_host_that_began_alone_does_not_lower_the_position),
+		TEST(test_the_record_changes_once_a_minute_and_only_after_writes),
+		TEST(test_a_standby_needs_what_the_holder_had_a_minute_ago),
+		TEST(test_a_holder_shows_its_data_in_any_role),
+		TEST(test_a_stopped_holder_is_an_ordinary_standby_after_a_switchover),
+		TEST(test_a_replica_that_fails_its_check_is_measured_too),
+		TEST(test_what_a_standby_has_copied_counts),
+		TEST(test_a_standby_may_copy_more_than_a_run_has_started_with),
+		TEST(test_a_standby_that_is_ahead_since_an_earlier_term_bars_nobody),
+		TEST(test_a_standby_of_another_primary_bars_nobody),
+		TEST(test_a_replica_with_a_log_of_its_own_bars_nobody),
+		TEST(test_an_unchecked_restart_waits_for_a_standby),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

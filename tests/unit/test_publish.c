@@ -41,6 +41,14 @@ static void assert_no_error(const struct paper *c)
 		fail_msg("%s", c->error);
 }
 
+/* From here on, the followers count the publisher's silence. */
+static void announce_now(struct paper *c, unsigned int leader, unsigned int table)
+{
+	paper_lead(c, leader, table);
+	paper_poll_now(c, leader);
+	paper_run(c, 10 * NSEC_PER_MSEC);
+}
+
 /* ---- records and sets ---- */
 
 static void test_table_is_the_same_after_a_round_trip(void **state)
@@ -481,7 +489,7 @@ static void test_every_change_of_mode_is_told(void **state)
 	publish_tick(p, 110 * NSEC_PER_SEC); /* nobody else publishes */
 	while (publish_pop(p, &out))
 		;
-	assert_true(publish_lead(p, 110 * NSEC_PER_SEC, t));
+	assert_true(publish_lead(p, 110 * NSEC_PER_SEC, 110 * NSEC_PER_SEC, t));
 	while (publish_pop(p, &out)) {
 		term |= out.kind == OUTPUT_TERM;
 		mode |= out.kind == OUTPUT_MODE;
@@ -543,7 +551,7 @@ static void lead_with_new_tasks(struct publish *leader, nsec_t now, int number)
 	for (size_t i = 0; i < t->n_vips; i++)
 		for (size_t k = 0; k < t->vips[i].n_backends; k++)
 			t->vips[i].backends[k].task = task;
-	publish_lead(leader, now, t);
+	publish_lead(leader, now, now, t);
 	vip_table_free(t);
 }
 
@@ -615,12 +623,13 @@ static void test_silence_makes_them_poll_and_the_publisher_makes_them_stop(void 
 
 	paper_lead(c, 0, 5);
 	paper_run(c, 20 * NSEC_PER_SEC);
+	announce_now(c, 0, 6);
 	paper_reset_polls(c);
 	paper_stop(c, 0);
-	paper_run(c, 9 * NSEC_PER_SEC);
-	assert_int_equal(paper_polls(c), 0);
 	c->truth = 7;
-	paper_run(c, 18 * NSEC_PER_SEC);
+	paper_run(c, 5900 * NSEC_PER_MSEC);
+	assert_int_equal(paper_polls(c), 0);
+	paper_run(c, 1200 * NSEC_PER_MSEC);
 	assert_all_hold(c, 7);
 	paper_start(c, 0);
 	paper_run(c, 20 * NSEC_PER_SEC);
@@ -717,15 +726,104 @@ static void test_a_returning_node_misses_changes_only_for_seconds(void **state)
 	for (uint64_t seed = 1; seed <= 20; seed++) {
 		struct paper *c = paper_new(4, 1, seed);
 
+		c->subscribed = true;
 		paper_run(c, 20 * NSEC_PER_SEC);
 		paper_lead(c, 0, 5);
-		assert_in_range(measure_pause(c, PUBLISH_FOLLOWING), 0, 5000);
+		assert_in_range(measure_pause(c, PUBLISH_FOLLOWING), 0, 1200);
 		split_and_heal(c);
-		assert_in_range(measure_pause(c, PUBLISH_FOLLOWING), 0, 10000);
+		assert_in_range(measure_pause(c, PUBLISH_FOLLOWING), 0, 6600);
 		split_and_heal(c);
-		assert_in_range(measure_pause(c, PUBLISH_POLLING), 0, 16000);
+		assert_in_range(measure_pause(c, PUBLISH_POLLING), 0, 9000);
 		paper_free(c);
 	}
+}
+
+/* The nodes have polled meanwhile, and the first announcement is lost. */
+static void test_all_follow_soon_after_the_publisher_has_restarted(void **state)
+{
+	for (uint64_t seed = 1; seed <= 20; seed++) {
+		struct paper *c = paper_new(12, 3, seed);
+
+		paper_lead(c, 0, 5);
+		paper_run(c, 20 * NSEC_PER_SEC);
+		paper_stop(c, 0);
+		for (unsigned int i = 1; i < c->n; i++)
+			publish_node_ended(c->nodes[i].publish, c->now, paper_id(0), 0);
+		paper_run(c, NSEC_PER_SEC + paper_random(c, 10 * NSEC_PER_SEC));
+		c->cast_loss = 1000;
+		paper_start(c, 0);
+		paper_run(c, 300 * NSEC_PER_MSEC);
+		c->cast_loss = 0;
+		paper_run(c, 1700 * NSEC_PER_MSEC);
+		assert_modes(c, 0);
+		assert_no_error(c);
+		paper_free(c);
+	}
+}
+
+/* Tables keep coming, as from services beside Mesos, while the master is silent. */
+static void test_a_publisher_ends_without_proofs(void **state)
+{
+	const nsec_t proved = 100 * NSEC_PER_SEC;
+	struct publish *p = publish_new(
+		&(struct publish_options){.node = 1, .may_lead = true, .believes = believes_all},
+		proved - 10 * NSEC_PER_SEC);
+
+	for (unsigned int second = 0; second < 20; second++) {
+		struct vip_table *t = paper_table(second);
+
+		publish_tick(p, proved + second * NSEC_PER_SEC);
+		publish_lead(p, proved + second * NSEC_PER_SEC, proved, t);
+		assert_int_equal(publish_mode(p), second <= 6 ? PUBLISH_LEADING : PUBLISH_POLLING);
+		vip_table_free(t);
+	}
+	publish_free(p);
+}
+
+/* Each state takes 5 s, and the next poll begins 4.5 s later. The follower has polled, too, just before. */
+static void test_nobody_polls_a_slow_master(void **state)
+{
+	nsec_t now = 100 * NSEC_PER_SEC;
+	struct publish *leader = publish_new(
+		&(struct publish_options){.node = 1, .may_lead = true, .believes = believes_all},
+		now - 10 * NSEC_PER_SEC);
+	struct publish *follower =
+		publish_new(&(struct publish_options){.node = 2, .believes = believes_all}, now);
+
+	publish_set_neighbours(leader, now, (uint64_t[]){2}, 1);
+	publish_set_neighbours(follower, now, (uint64_t[]){1}, 1);
+	publish_set_slowness(leader, 5 * NSEC_PER_SEC);
+	publish_polled(follower, now - NSEC_PER_SEC);
+	for (unsigned int i = 0; i < 600; i++, now += 100 * NSEC_PER_MSEC) {
+		struct vip_table *t = paper_table(i / 95);
+
+		if (i % 95 == 0)
+			publish_lead(leader, now, now, t);
+		vip_table_free(t);
+		pass_on(leader, 1, follower, now);
+		pass_on(follower, 2, leader, now);
+		assert_int_equal(publish_mode(leader), PUBLISH_LEADING);
+		assert_int_not_equal(publish_mode(follower), PUBLISH_POLLING);
+	}
+	assert_int_equal(publish_mode(follower), PUBLISH_FOLLOWING);
+	publish_free(leader);
+	publish_free(follower);
+}
+
+static void test_a_large_cluster_waits_longer(void **state)
+{
+	struct paper *c = paper_new(4, 1, 1);
+
+	paper_lead(c, 0, 5);
+	paper_run(c, 20 * NSEC_PER_SEC);
+	announce_now(c, 0, 6);
+	publish_set_grace(c->nodes[1].publish, 9 * NSEC_PER_SEC);
+	paper_stop(c, 0);
+	paper_run(c, 14 * NSEC_PER_SEC);
+	assert_int_equal(publish_mode(c->nodes[1].publish), PUBLISH_FOLLOWING);
+	paper_run(c, 2 * NSEC_PER_SEC);
+	assert_int_equal(publish_mode(c->nodes[1].publish), PUBLISH_POLLING);
+	paper_free(c);
 }
 
 /* ---- who publishes ---- */
@@ -737,14 +835,15 @@ static void test_a_new_leader_goes_above_the_old(void **state)
 
 	paper_lead(c, 0, 5);
 	paper_run(c, 20 * NSEC_PER_SEC);
+	announce_now(c, 0, 6);
 	publish_status(c->nodes[11].publish, &before);
 	paper_reset_polls(c);
 	paper_not_leading(c, 0);
 	paper_run(c, 4 * NSEC_PER_SEC);
-	paper_lead(c, 1, 6);
+	paper_lead(c, 1, 7);
 	paper_run(c, 8 * NSEC_PER_SEC);
 	publish_status(c->nodes[11].publish, &after);
-	assert_all_hold(c, 6);
+	assert_all_hold(c, 7);
 	assert_modes(c, 1);
 	assert_int_equal(after.have.term, before.have.term + 1);
 	assert_int_equal(paper_polls(c), 0);
@@ -813,8 +912,9 @@ static void test_killed_in_the_middle_of_a_delta(void **state)
 {
 	struct paper *c = paper_new(12, 3, 11);
 
-	paper_lead(c, 0, 5);
+	paper_lead(c, 0, 4);
 	paper_run(c, 20 * NSEC_PER_SEC);
+	announce_now(c, 0, 5);
 	paper_reset_polls(c);
 	c->casts_left = 2; /* of the parts of what comes, two get out */
 	paper_lead(c, 0, PAPER_MIDDLE);
@@ -991,7 +1091,7 @@ static void test_a_far_node_fetches_a_table_that_keeps_changing(void **state)
 		struct vip_table *t = paper_table(PAPER_LARGE);
 
 		t->vips->backends->task = arena_printf(t->arena, "web.%d", i);
-		publish_lead(leader, now, t);
+		publish_lead(leader, now, now, t);
 		vip_table_free(t);
 		has_table = pass_on(follower, 2, leader, now);
 		now += GOSSIP_ROUND_TRIP_MAX;
@@ -1029,6 +1129,10 @@ int main(void)
 		cmocka_unit_test(test_a_follower_polls_when_the_publisher_ends),
 		cmocka_unit_test(test_a_returning_node_polls_when_the_publisher_ends),
 		cmocka_unit_test(test_a_returning_node_misses_changes_only_for_seconds),
+		cmocka_unit_test(test_all_follow_soon_after_the_publisher_has_restarted),
+		cmocka_unit_test(test_a_publisher_ends_without_proofs),
+		cmocka_unit_test(test_nobody_polls_a_slow_master),
+		cmocka_unit_test(test_a_large_cluster_waits_longer),
 		cmocka_unit_test(test_a_new_leader_goes_above_the_old),
 		cmocka_unit_test(test_two_that_both_lead),
 		cmocka_unit_test(test_the_wrong_one_wins_until_it_notices),

@@ -122,6 +122,23 @@ static void test_a_host_that_has_shut_down_is_not_waited_for(void **state)
 	}
 }
 
+static void test_a_sick_backend_is_cut_after_an_unbroken_time(void **state)
+{
+	struct backend_record b = {.state = BACKEND_WORKING};
+
+	assert_int_equal(rules_count_sickness(&b, true, 30 * S, 1 * S), UINT64_MAX);
+	b.state = BACKEND_UNHEALTHY;
+	assert_int_equal(rules_count_sickness(&b, true, 30 * S, 2 * S), 32 * S);
+	assert_int_equal(rules_count_sickness(&b, false, 30 * S, 20 * S), UINT64_MAX);
+	assert_int_equal(rules_count_sickness(&b, true, 30 * S, 40 * S), 70 * S);
+	assert_int_equal(rules_count_sickness(&b, true, 30 * S, 69 * S), 70 * S);
+	assert_false(b.cut_as_sick);
+	assert_int_equal(rules_count_sickness(&b, true, 30 * S, 70 * S), UINT64_MAX);
+	assert_true(b.cut_as_sick);
+	rules_count_sickness(&b, false, 30 * S, 71 * S);
+	assert_false(b.cut_as_sick);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -130,6 +147,7 @@ int main(void)
 		cmocka_unit_test(test_a_silence_puts_out_and_then_cuts),
 		cmocka_unit_test(test_a_silence_does_not_count_while_nothing_else_works),
 		cmocka_unit_test(test_a_host_that_has_shut_down_is_not_waited_for),
+		cmocka_unit_test(test_a_sick_backend_is_cut_after_an_unbroken_time),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

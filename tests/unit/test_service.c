@@ -100,7 +100,7 @@ static void test_checks(void **state)
 	check("[a]\nvip = a:1\ncheck = htpp:/health\n", "",
 		"f:3: check: \"htpp:/health\" is neither tcp nor http:/PATH nor the path of a "
 		"command; write a program with its full path, which \"which NAME\" shows, or one of "
-		"postgres, patroni, redis, sentinel, mariadb, mysql, galera\n");
+		"grpc, postgres, patroni, redis, sentinel, mariadb, mysql, galera\n");
 	check("[a]\nvip = a:1\ncheck = Postgres\n[b]\nvip = b:2\ncheck = redis  '/a b'\n"
 	      "[c]\nvip = c:3\ncheck = mysql -psecret\n",
 		"offer tcp 1 a:1 a 9 new\noffer tcp 2 b:2 b 9 new\n",
@@ -187,6 +187,11 @@ static void test_checks_as_people_type(void **state)
 	check_line("check = '/bin/x \"y\"' # all of it in quotes", "/bin/x \"y\"", "");
 	check_line("check = /bin/grep -q \"a #b\" 'c' #d ; e", "/bin/grep -q \"a #b\" 'c' #d", "");
 	check_line("check: /bin/x a=b", "/bin/x a=b", "");
+	check_line("check = gRPC", "grpc:", "");
+	check_line("check = grpc:shop.Cart", "grpc:shop.Cart", "");
+	check_line("check = grpc:/shop.Cart", "grpc:shop.Cart", "");
+	check_line("check = grpc:9000", NULL, "it asks the service's own port");
+	check_line("check = grpc://localhost:9000", NULL, "write grpc, or grpc:SERVICE");
 	check_line("check = http://health", "http://health", "asks for a path that begins with //");
 }
 

@@ -70,6 +70,20 @@ static void test_a_login_hides_no_errors(void **state)
 	assert_false(statistics_has_only_errors(&b, true));
 }
 
+static void test_recent_answers_outlast_a_reload_and_expire(void **state)
+{
+	struct answer_window r = {.counters = {1000, 500}};
+
+	answer_window_add(&r, (struct answer_count){1100, 510});
+	answer_window_add(&r, (struct answer_count){50, 5});
+	assert_true(r.sum.n_all == 150 && r.sum.n_5xx == 15);
+	for (int i = 2; i < WINDOW_BUCKETS * WINDOW_READINGS; i++)
+		answer_window_add(&r, (struct answer_count){80, 5});
+	assert_true(r.sum.n_all == 180 && r.sum.n_5xx == 15);
+	answer_window_add(&r, (struct answer_count){80, 5});
+	assert_int_equal(r.sum.n_5xx, 0);
+}
+
 static void test_other_lines(void **state)
 {
 	static const char *const lines[] = {"", "web.app,BACKEND,0,0",
@@ -122,6 +136,7 @@ int main(void)
 		cmocka_unit_test(test_a_server),
 		cmocka_unit_test(test_runs_of_errors),
 		cmocka_unit_test(test_a_login_hides_no_errors),
+		cmocka_unit_test(test_recent_answers_outlast_a_reload_and_expire),
 		cmocka_unit_test(test_other_lines),
 	};
 

@@ -312,7 +312,7 @@ static void test_a_router_that_is_left_out_keeps_its_pages(void **state)
 		{RULE R "x.rule=Host(`a`) && Path(`/login`)", SERVED " http://a/login -",
 			"router x"},
 		{RULE R "x.rule=PathPrefix(`/metrics`)", SERVED " http://a/metrics -", "router x"},
-		{RULE R "x.rule=Host(`a`) && Header(`X`, `y`)", NOTHING, "router x"},
+		{RULE R "x.rule=Host(`a`) && Method(`POST`)", NOTHING, "router x"},
 		{RULE ADMIN R "admin.entrypoints=web", SERVED " https://a/admin -", "router admin"},
 		{RULE ADMIN R "admin.entrypoints=web-secure\n" R "admin.tls=true",
 			SERVED " http://a/admin - https://a/admin -", "router admin"},
@@ -332,6 +332,42 @@ static void test_a_router_that_is_left_out_keeps_its_pages(void **state)
 		{SITES R "x.rule=Host(`a`) && && a long mistake", SERVED, "router x"},
 		{SITES R "x.rule=PathPrefix(`/api`) || PathPrefix(`/ui`)\n" R "x.entrypoints=lan",
 			"http://a/api 80", "router x"},
+	};
+
+	check(examples, ARRAY_SIZE(examples));
+}
+
+#define TRIAL R "x.rule=Host(`a`) && Header(`X`, `y`)\n"
+
+static void test_a_condition_alone_closes_nothing(void **state)
+{
+	static const struct example examples[] = {
+		{RULE NEXT TRIAL "traefik.nomad.canary=true", SERVED, "x.rule: router x"},
+		{RULE "traefik.consulcatalog.canary=true", SERVED},
+		{TRIAL, NOTHING, "has Header,"},
+		{RULE R "x.rule=Host(`a`) && (Query(`v`, `2`) || ClientIP(`10.0.0.1`))", SERVED,
+			"router x"},
+		{RULE R "x.rule=HeaderRegexp(`X`, `y`) && Path(`/`)", SERVED, "router x"},
+		{PLAIN NEXT TRIAL, "http://a/ 80", "router x"},
+		{SECURE NEXT TRIAL R "x.tls=true", "https://a/ 80", "router x"},
+		{RULE NEXT TRIAL R "x.tls=true", SERVED, "router x"},
+		{RULE TRIAL R "x.middlewares=z", SERVED, "router x", {"", "z", true}},
+		/* Each of these may protect something. */
+		{RULE ADMIN NEXT TRIAL R "x.priority=999", SERVED " http://a/admin -", "router x"},
+		{RULE TRIAL R "x.middlewares=staff", NOTHING, "router x"},
+		{RULE TRIAL R "x.middlewares=staff\n" PASSWORD, NOTHING, "restricts access",
+			{"", "staff", true}},
+		{RULE NEXT TRIAL R "x.midlewares=staff", NOTHING, "is not known"},
+		{RULE NEXT TRIAL PASSWORD, NOTHING, "none of these routers uses it"},
+		{RULE TRIAL R "x.service=noop@internal", NOTHING, "names noop@internal"},
+		{RULE TRIAL R "x.tls.options=mutual@file", NOTHING, "router x"},
+		{PLAIN TRIAL R "x.entrypoints=websecure", NOTHING, "router x"},
+		{RULE R "x.rule=Host(`a`) && !ClientIP(`10.0.0.1`)", NOTHING, "router x"},
+		{RULE R "x.rule=Host(`a`) && PathPrefix(`/admin`) && ClientIP(`0.0.0.0/0`)",
+			SERVED " http://a/admin -", "router x"},
+		{RULE R "x.rule=Host(`a`) && (Header(`X`, `y`) || Path(`/x`))", "http://a/x -",
+			"router x"},
+		{RULE R "x.rule=Host(`a`) && Header(`X`, `y`) &&", NOTHING, "syntax"},
 	};
 
 	check(examples, ARRAY_SIZE(examples));
@@ -464,6 +500,7 @@ int main(void)
 		cmocka_unit_test(test_entry_points_and_tls),
 		cmocka_unit_test(test_services_and_other_keys),
 		cmocka_unit_test(test_a_router_that_is_left_out_keeps_its_pages),
+		cmocka_unit_test(test_a_condition_alone_closes_nothing),
 		cmocka_unit_test(test_limits),
 		cmocka_unit_test(test_a_word_of_a_later_version_closes_a_router),
 		cmocka_unit_test(test_random_routers),

@@ -83,8 +83,7 @@ static int set_up(void **state)
 	set_up_table(w);
 	w->own = addr("10.0.0.1");
 	w->node = (struct node){.address = w->own, .n_own = 1, .own = &w->own, .link = "eth0"};
-	w->source = (struct feed_stats){
-		.n_documents = 3, .url = "http://m:5050/state", .last_success = NOW - NSEC_PER_SEC};
+	w->source = (struct feed_stats){.url = "http://m:5050/state"};
 	w->have = kernel_state_new();
 	svc = kernel_state_service(w->have, &w->vip.key);
 	for (int i = 0; i < 2; i++)
@@ -104,6 +103,7 @@ static int set_up(void **state)
 	w->in = (struct why_input){
 		.query = NAME,
 		.source = &w->source,
+		.confirmed = NOW - NSEC_PER_SEC,
 		.table = &w->table,
 		.left_out = {.known = true, .n_tasks = 9},
 		.gone = w->gone,
@@ -574,7 +574,7 @@ static void test_source(void **state)
 
 	w->source.error = "m:5050: refused";
 	expect_blame(w, NAME, "m:5050: refused");
-	w->source.n_documents = 0;
+	w->in.confirmed = 0;
 	expect_blame(w, NAME, "has got no document");
 	w->source.error = NULL;
 	w->in.table = NULL;
@@ -680,6 +680,10 @@ static void test_left_out_document(void **state)
 		left_out_done(&got);
 		free(copy);
 	}
+	list[0].closes = true;
+	got = left_out_decode(bytes, left_out_encode(&l, bytes, sizeof(bytes)));
+	assert_true(got.n == 2 && got.list[0].closes && !got.list[1].closes);
+	left_out_done(&got);
 }
 
 static void test_moved_from_home(void **state)

@@ -30,12 +30,43 @@ struct answer {
 	struct json_tokener *tokener;
 	json_object *object;
 	bool broken;
+	void (*each)(void *userdata, json_object *element); /* may be NULL */
+	void *userdata;
+	bool in_element;
+	CURL *easy;
 };
+
+/* Takes the next bytes of an array of objects. At its end, a->object is an empty array. */
+static void take_elements(struct answer *a, const char *bytes, const char *end)
+{
+	while (bytes < end && !a->object && !a->broken) {
+		json_object *element;
+
+		if (!a->in_element && *bytes != '{') {
+			a->object = *bytes++ == ']' ? json_object_new_array() : NULL;
+			continue;
+		}
+		element = json_tokener_parse_ex(a->tokener, bytes, (int)(end - bytes));
+		a->broken = !element && json_tokener_get_error(a->tokener) != json_tokener_continue;
+		a->in_element = !element;
+		if (!element)
+			return;
+		bytes += json_tokener_get_parse_end(a->tokener);
+		a->each(a->userdata, element);
+		json_object_put(element);
+	}
+}
 
 static size_t on_body(char *bytes, size_t size, size_t n, void *userdata)
 {
 	struct answer *a = userdata;
+	long status = 0;
 
+	curl_easy_getinfo(a->easy, CURLINFO_RESPONSE_CODE, &status);
+	if (a->each && status == 200) {
+		take_elements(a, bytes, bytes + size * n);
+		return size * n;
+	}
 	if (a->object || a->broken)
 		return size * n;
 	a->object = json_tokener_parse_ex(a->tokener, bytes, (int)(size * n));
@@ -108,17 +139,18 @@ static void warn_if_unsaved(json_object *answer)
 enum voice { TELLS, TELLS_UNLESS_STALE, QUIET };
 
 /* 0; or a negative errno of which nothing was told; or the exit status. `body` may be NULL. */
-static int ask(const char *socket, const char *method, const char *path, const char *body,
-	enum voice voice, json_object **ret)
+static int ask_into(struct answer a, const char *socket, const char *method, const char *path,
+	const char *body, enum voice voice, json_object **ret)
 {
 	bool quiet = voice == QUIET;
-	struct answer a = {.tokener = json_tokener_new()};
 	char *url = NULL;
 	CURL *easy = curl_easy_init();
 	CURLcode code;
 	long status = 0;
 	int r;
 
+	a.easy = easy;
+	a.tokener = json_tokener_new();
 	if (!easy || !a.tokener || asprintf(&url, "http://vipd%s", path) < 0)
 		abort();
 	curl_easy_setopt(easy, CURLOPT_URL, url);
@@ -150,6 +182,23 @@ static int ask(const char *socket, const char *method, const char *path, const c
 	else if (!quiet)
 		r = tell(r, code, &a, socket);
 	json_object_put(a.object);
+	return r;
+}
+
+static int ask(const char *socket, const char *method, const char *path, const char *body,
+	enum voice voice, json_object **ret)
+{
+	return ask_into((struct answer){0}, socket, method, path, body, voice, ret);
+}
+
+int client_each(const char *socket, const char *path, bool quiet,
+	void (*each)(void *userdata, json_object *element), void *userdata)
+{
+	json_object *rest = NULL;
+	int r = ask_into((struct answer){.each = each, .userdata = userdata}, socket, "GET", path,
+		NULL, quiet ? QUIET : TELLS, &rest);
+
+	json_object_put(rest);
 	return r;
 }
 

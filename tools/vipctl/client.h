@@ -12,6 +12,11 @@ int client_ask(const char *socket, const char *method, const char *path, json_ob
  * error. */
 int client_try(const char *socket, const char *method, const char *path, json_object **ret);
 
+/* As client_ask() for a GET whose answer is an array, but hands over one element at a time, and then puts it. A long array
+ * needs no more memory than a short one. With `quiet` it returns as client_try(). */
+int client_each(const char *socket, const char *path, bool quiet,
+	void (*each)(void *userdata, json_object *element), void *userdata);
+
 /* The answer to a GET of `route` with `query` escaped behind it; NULL: there is none, and nothing is told. Caller puts it. */
 json_object *client_get(const char *socket, const char *route, const char *query);
 

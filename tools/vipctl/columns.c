@@ -50,6 +50,14 @@ struct columns *columns_new(size_t n, const char *const *headings)
 	return c;
 }
 
+void columns_rename(struct columns *c, size_t k, const char *heading)
+{
+	free(c->cells[k].text);
+	c->cells[k].text = strdup(heading);
+	if (!c->cells[k].text)
+		abort();
+}
+
 void columns_may_cut(struct columns *c, size_t k)
 {
 	c->may_cut[k] = true;

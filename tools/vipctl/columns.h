@@ -13,6 +13,8 @@ struct columns;
 
 /* `headings`: n of them, NULL for a listing without a heading line. */
 struct columns *columns_new(size_t n, const char *const *headings);
+/* Replaces the heading of column k. */
+void columns_rename(struct columns *c, size_t k, const char *heading);
 /* Column k (from 0) may be cut: long names, not addresses. */
 void columns_may_cut(struct columns *c, size_t k);
 /* It is cut as far as it can be before any other is. */

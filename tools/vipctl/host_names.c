@@ -166,6 +166,13 @@ static int choose_answer(const struct options *o, const struct search *s, json_o
 	return status;
 }
 
+bool host_is_gone_vip(const struct options *o, const char *name)
+{
+	AUTO_JSON json_object *answer = client_get(o->socket, "/v1/gone?q=", name);
+
+	return get(answer, "name");
+}
+
 int host_find(const struct options *o, const char *name, struct named_host *ret)
 {
 	struct search s = {.name = name};

@@ -21,6 +21,9 @@ struct named_host {
 /* Looks the name up among the cluster's members. Returns 0, even if none has the name. If
  * several have it, prints them and returns vipctl's exit status. */
 int host_find_member(const struct options *o, const char *name, struct named_host *ret);
+/* Returns whether this is the name of a VIP that has gone. A command that only shows something
+ * must not resolve such a name, because vipd would take that for a client's look-up. */
+bool host_is_gone_vip(const struct options *o, const char *name);
 /* Works like host_find_member(), but asks the resolver if no member has the name. Among the
  * resolver's answers, it prefers an address of a node. */
 int host_find(const struct options *o, const char *name, struct named_host *ret);

@@ -139,6 +139,13 @@ int tell_missing(json_object *pool, int64_t version)
 	int64_t running = count_running(pool, version), wanted = count_wanted(pool);
 	int status = 0;
 
+	FOR_ITEMS (instance, get(pool, "instances")) {
+		int port = pool_report_read(instance).taken_stats_port;
+
+		if (port)
+			tell_lines("note: pool %s on %s " POOL_STATS_TAKEN ".", name,
+				get_text(instance, "host", "?"), port);
+	}
 	if (running >= wanted)
 		return 0;
 	if (get_int(pool, "nodes") == 0) {

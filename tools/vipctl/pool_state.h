@@ -35,6 +35,6 @@ __attribute__((format(printf, 1, 2))) void tell_lines(const char *format, ...);
 /* Warns that the ports of pools will close at `node`, which is about to be drained or to leave; "" means this node. A
  * drained node keeps a pool that no other node can run, so such a pool is mentioned only if `surely` is set. */
 void tell_closing(const char *socket, const char *node, bool surely);
-/* Prints why too few nodes run this version of the pool. Returns the exit status, which is 1 if
- * a node reports an error. */
+/* Prints why too few nodes run this version of the pool, and which of them lack its statistics.
+ * Returns the exit status, which is 1 if a node reports an error. */
 int tell_missing(json_object *pool, int64_t version);

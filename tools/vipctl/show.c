@@ -76,7 +76,7 @@ static bool has_vip_at(json_object *vips, const char *address)
 /* A VIP's whole name comes first, then a member's, then a part of a VIP's, and then the resolver. */
 int node_address(const struct options *o, const char *name, char **ret)
 {
-	json_object *vips = client_get(o->socket, "/v1/table?q=", name);
+	json_object *vips = client_get(o->socket, "/v1/table?brief=vips&q=", name);
 	struct named_host host = {0};
 	struct ip_addr ip;
 	int status = 0;
@@ -86,7 +86,7 @@ int node_address(const struct options *o, const char *name, char **ret)
 		return 0;
 	if (ip_addr_parse(name, &ip) == 0)
 		*ret = has_vip_at(vips, name) ? NULL : xstrdup(name);
-	else if (get_length(vips) == 0)
+	else if (get_length(vips) == 0 && !host_is_gone_vip(o, name))
 		status = host_find(o, name, &host);
 	else if (!has_vip_called(vips, name))
 		status = host_find_member(o, name, &host);
@@ -99,7 +99,7 @@ int node_address(const struct options *o, const char *name, char **ret)
 /* As host_find_member(), unless a VIP is called so. */
 static int find_member(const struct options *o, const char *name, struct named_host *ret)
 {
-	json_object *vips = client_get(o->socket, "/v1/table?q=", name);
+	json_object *vips = client_get(o->socket, "/v1/table?brief=vips&q=", name);
 	bool is_vip = has_vip_called(vips, name);
 
 	json_object_put(vips);
@@ -118,7 +118,7 @@ int ask_about(const struct options *o, const char *path, const char *name,
 
 	if (!status)
 		status = ask_for(o, path, *host.address ? address : name, ret);
-	if (status || !*name || *host.address || found(*ret))
+	if (status || !*name || *host.address || found(*ret) || host_is_gone_vip(o, name))
 		return status;
 	status = host_find(o, name, &host);
 	if (!status && !*host.address)
@@ -156,7 +156,7 @@ static void offer_vip(struct suggestion *s, json_object *vip, char *spare, size_
 	const char *full = get_text(vip, "vip", "");
 
 	suggest_offer(s, full);
-	if (!get_text(vip, "name", NULL))
+	if (!*after_suffix(full))
 		return;
 	snprintf(spare, size, "%.*s", short_name(full), full);
 	suggest_offer(s, spare);
@@ -169,7 +169,7 @@ void suggest_vip(const struct options *o, const char *text)
 	char(*names)[256];
 	size_t n;
 
-	if (client_try(o->socket, "GET", "/v1/table", &table) < 0)
+	if (client_try(o->socket, "GET", "/v1/table?brief=vips", &table) < 0)
 		return;
 	n = get_length(table);
 	names = calloc(n + 1, sizeof(*names));

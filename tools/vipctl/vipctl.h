@@ -86,6 +86,8 @@ int run_drain(const struct options *o, int argc, char **argv);
 int run_undrain(const struct options *o, int argc, char **argv);
 /* Seconds of "90s", "30m", "2h" or "1d". False if it is none. */
 bool parse_time(const char *text, unsigned long *ret);
+/* vipctl_wait.c */
+int run_wait(const struct options *o, int argc, char **argv);
 /* vipctl_doctor.c */
 int run_doctor(const struct options *o, int argc, char **argv);
 /* vipctl_why.c */

@@ -18,6 +18,7 @@
 #include "columns.h"
 #include "program.h"
 #include "show.h"
+#include "vip_clients.h"
 #include "vipctl.h"
 
 /* A terminal this wide has room for the whole names of VIPs. */
@@ -55,9 +56,9 @@ static void show_publishing(const char *mode, json_object *publisher)
 /* The node asks the source itself. */
 static void show_asked(json_object *source)
 {
-	bool subscribed = get_bool(source, "subscribed");
+	bool subscribed = get_bool(source, "subscribed"), never = get_seconds(source, "age") < 0;
 	char buf[32];
-	const char *age = time_text(get_seconds(source, subscribed ? "heard" : "age"), buf);
+	const char *age = time_text(get_seconds(source, "age"), buf);
 
 	if (strcmp(get_text(source, "kind", ""), "services") == 0) {
 		puts("Source    services that nodes offer themselves");
@@ -68,8 +69,8 @@ static void show_asked(json_object *source)
 	if (!get_bool(source, "ok"))
 		printf("          %sFAILING%s: %s\n          last answer: %s%s\n",
 			style_begin(STYLE_BAD), style_end(STYLE_BAD),
-			get_text(source, "error", "no document yet"), age,
-			get_seconds(source, "age") < 0 ? "" : " ago; the table stays as it is");
+			get_text(source, "error", never ? "no document yet" : "no master answers"),
+			age, never ? "" : " ago; the table stays as it is");
 	else if (strcmp(get_text(source, "kind", ""), "file") == 0)
 		printf("          was read %s ago\n", age);
 	else
@@ -355,18 +356,21 @@ static void show_listener(json_object *l, const char *before)
 }
 
 /* Those that answer in the line that was begun, each other one in a line of its own. */
-static void show_listeners(json_object *listen)
+static void show_listeners(json_object *listen, bool caught)
 {
 	size_t n_well = 0;
 
 	FOR_ITEMS (l, listen)
 		if (!get_text(l, "error", NULL))
 			show_listener(l, n_well++ ? ", " : " on ");
-	puts(n_well ? "" : " nowhere");
+	if (caught)
+		puts(n_well ? " and by catching look-ups" : " by catching look-ups");
+	else
+		puts(n_well ? "" : " nowhere");
 	FOR_ITEMS (l, listen) {
 		const char *error = get_text(l, "error", NULL);
 
-		if (error) {
+		if (error && !get_bool(l, "ceded")) {
 			show_listener(l, "          NOT on ");
 			printf(" (%s)\n", error);
 		}
@@ -386,7 +390,9 @@ static void show_names(json_object *dns)
 			plural(get_int(dns, "names")));
 	else
 		printf("Names     not known yet, answered with SERVFAIL");
-	show_listeners(listen);
+	show_listeners(listen, get_bool(dns, "caught"));
+	if (get_text(dns, "not_caught", NULL))
+		printf("          look-ups are not caught: %s\n", get_text(dns, "not_caught", ""));
 }
 
 /* The first line and its causes have those that are worse than unsure. */
@@ -528,7 +534,7 @@ static int show_vips(json_object *vips)
 		columns_add(c, "%s", get_text(v, "protocol", "?"));
 		add_endpoint(c, get_text(v, "address", "?"), get_int(v, "port"));
 		columns_add(c, "%" PRId64 "/%zu", get_int(v, get(v, "working") ? "working" : "usable"),
-			get_length(get(v, "backends")));
+			get_length(get(v, "backends")) ?: (size_t)get_int(v, "n_backends"));
 		columns_add(c, "%s%s%s", get_standing(v), text_of(v) ? ": " : "", str_or(text_of(v), ""));
 		columns_style(c, standing_style(v));
 	}
@@ -573,8 +579,9 @@ static void add_detail(struct columns *c, json_object *b)
 		columns_add(c, "%s", text_of(b));
 	else if (!get_bool(b, "in_kernel"))
 		columns_add(c, "not in the kernel yet");
-	else if (!json_object_equal(get(b, "kernel_address"), get(b, "address")) ||
-		 get_int(b, "kernel_port") != get_int(b, "port"))
+	else if (get(b, "kernel_address") &&
+		 (!json_object_equal(get(b, "kernel_address"), get(b, "address")) ||
+			 get_int(b, "kernel_port") != get_int(b, "port")))
 		columns_add(c, "as %s:%" PRId64, get_text(b, "kernel_address", "?"),
 			get_int(b, "kernel_port"));
 	else
@@ -612,6 +619,17 @@ static void show_backends(json_object *backends, json_object *draining)
 	columns_print(c, stdout, 2);
 }
 
+/* A crashed backend stays until somebody acts, so `vip` says how. */
+static void show_crash_fix(json_object *vip)
+{
+	FOR_ITEMS (b, get(vip, "backends"))
+		if (strcmp(get_text(b, "health", ""), "crashed") == 0 && get(vip, "advice")) {
+			fputs("  fix      ", stdout);
+			text_wrap(stdout, get_text(vip, "advice", ""), 11);
+			return;
+		}
+}
+
 static void show_vip(json_object *vip)
 {
 	AUTO_FREE char *line = xasprintf("%s (%s %s) is %s%s%s", get_text(vip, "vip", "?"),
@@ -621,6 +639,7 @@ static void show_vip(json_object *vip)
 	fputs(style_begin(standing_style(vip)), stdout);
 	text_wrap(stdout, line, 0);
 	fputs(style_end(standing_style(vip)), stdout);
+	show_crash_fix(vip);
 	if (get_bool(vip, "protected"))
 		printf("  ways     protected, because %s\n", get_text(vip, "protected_because", "?"));
 	if (get(vip, "corrected_because") && !get_bool(vip, "protected"))
@@ -644,9 +663,9 @@ static bool is_any(json_object *list)
 }
 
 /* The VIPs that the first argument means; without one: all. */
-static int ask_vips(const struct options *o, bool fresh, int argc, char **argv, json_object **ret)
+static int ask_vips(
+	const struct options *o, const char *path, int argc, char **argv, json_object **ret)
 {
-	const char *path = fresh ? "/v1/table?fresh=1&q=" : "/v1/table?q=";
 	int status = ask_about(o, path, argc > 0 ? argv[0] : "", is_any, ret);
 
 	if (status || argc == 0 || is_any(*ret))
@@ -662,7 +681,7 @@ static int ask_vips(const struct options *o, bool fresh, int argc, char **argv, 
 int run_vips(const struct options *o, int argc, char **argv)
 {
 	json_object *vips;
-	int status = ask_vips(o, false, argc, argv, &vips);
+	int status = ask_vips(o, o->json ? "/v1/table?q=" : "/v1/table?brief=vips&q=", argc, argv, &vips);
 
 	return status ? status : show_json_or(o, vips, show_vips, judge_vips);
 }
@@ -675,27 +694,37 @@ static bool are_twins(json_object *a, json_object *b)
 	       strcmp(get_text(a, "protocol", ""), get_text(b, "protocol", "")) == 0;
 }
 
+static bool is_one_vip(json_object *vips)
+{
+	return get_length(vips) == 1 ||
+	       (get_length(vips) == 2 && are_twins(json_object_array_get_idx(vips, 0),
+						 json_object_array_get_idx(vips, 1)));
+}
+
 /* With its backends; of several only a list. */
 static int show_vip_or_list(json_object *vips)
 {
 	json_object *first = json_object_array_get_idx(vips, 0);
 	json_object *second = json_object_array_get_idx(vips, 1);
 
-	if (get_length(vips) > 2 || (second && !are_twins(first, second)))
+	if (!is_one_vip(vips))
 		return show_vips(vips);
 	show_vip(first);
 	if (second) {
 		putchar('\n');
 		show_vip(second);
 	}
+	vip_clients_show(first);
 	return judge_vips(vips);
 }
 
 int run_vip(const struct options *o, int argc, char **argv)
 {
 	json_object *vips;
-	int status = ask_vips(o, true, argc, argv, &vips);
+	int status = ask_vips(o, "/v1/table?fresh=1&q=", argc, argv, &vips);
 
+	if (!status && is_one_vip(vips))
+		vip_clients_add(o->socket, json_object_array_get_idx(vips, 0));
 	return status ? status : show_json_or(o, vips, show_vip_or_list, judge_vips);
 }
 
@@ -746,89 +775,81 @@ int run_namespaces(const struct options *o, int argc, char **argv)
 
 /* --- backends -------------------------------------------------------------- */
 
-/* One object per backend, with its VIP: the shape of `backends --json`. */
-static json_object *flatten(json_object *vips)
-{
-	static const char *const lists[] = {"backends", "draining"};
-	json_object *flat = json_object_new_array();
+/* The list of backends grows VIP by VIP, since a large table would not fit into memory as JSON. */
+struct backend_list {
+	const char *node;        /* Only its backends are listed; NULL: all. */
+	json_object *json;       /* With --json, it gets one object for each backend, with its VIP. */
+	struct columns *columns; /* It is NULL before the first row. */
+	int status;
+};
 
-	FOR_ITEMS (v, vips) {
-		for (size_t k = 0; k < 2; k++)
-			FOR_ITEMS (b, get(v, lists[k])) {
-				json_object_object_add(b, "vip", json_object_get(get(v, "vip")));
-				json_object_object_add(
-					b, "protocol", json_object_get(get(v, "protocol")));
-				json_object_object_add(
-					b, "draining", json_object_new_boolean(k == 1));
-				json_object_array_add(flat, json_object_get(b));
+#define COLUMN_TASK 7
+
+static void add_row(struct backend_list *l, json_object *v, json_object *b)
+{
+	static const char *const headings[] = {
+		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", "VIP", "SERVICE", "DETAIL"};
+	const char *vip = get_text(v, "vip", "?"), *task = get_text(b, "task", NULL);
+
+	if (!l->columns) {
+		l->columns = backend_columns(ARRAY_SIZE(headings), headings);
+		columns_cut_first(l->columns, COLUMN_TASK);
+	}
+	if (task && !task_id_is_service(task))
+		columns_rename(l->columns, COLUMN_TASK, "TASK");
+	add_backend(l->columns, b);
+	columns_add(l->columns, "%.*s%s%s", short_name(vip), vip, after_suffix(vip),
+		str_equal(get_text(v, "protocol", ""), "udp") ? " udp" : "");
+	columns_add(l->columns, "%s", str_or(task, "-"));
+	add_detail(l->columns, b);
+}
+
+static void list_backends(void *userdata, json_object *v)
+{
+	struct backend_list *l = userdata;
+
+	for (int draining = 0; draining < 2; draining++)
+		FOR_ITEMS (b, get(v, draining ? "draining" : "backends")) {
+			/* Of one that drains, only the address is known. */
+			if (l->node && strcmp(get_text(b, draining ? "address" : "agent", ""), l->node) != 0)
+				continue;
+			l->status |= !draining && get_bool(b, "usable") && !get_bool(b, "in_kernel");
+			if (!l->json) {
+				add_row(l, v, b);
+				continue;
 			}
-	}
-	return flat;
-}
-
-static int judge_backends(json_object *flat)
-{
-	FOR_ITEMS (b, flat)
-		if (!get_bool(b, "draining") && get_bool(b, "usable") && !get_bool(b, "in_kernel"))
-			return 1;
-	return 0;
-}
-
-static int show_flat(json_object *flat)
-{
-	const char *const headings[] = {
-		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", "VIP", task_heading(flat), "DETAIL"};
-	struct columns *c;
-
-	if (get_length(flat) == 0) {
-		puts("There are no backends.");
-		return 0;
-	}
-	c = backend_columns(ARRAY_SIZE(headings), headings);
-	columns_cut_first(c, 7);
-	FOR_ITEMS (b, flat) {
-		const char *vip = get_text(b, "vip", "?");
-
-		add_backend(c, b);
-		columns_add(c, "%.*s%s%s", short_name(vip), vip, after_suffix(vip),
-			str_equal(get_text(b, "protocol", ""), "udp") ? " udp" : "");
-		columns_add(c, "%s", get_text(b, "task", "-"));
-		add_detail(c, b);
-	}
-	columns_print(c, stdout, 0);
-	return judge_backends(flat);
-}
-
-/* Of these, the backends on one node, and those that drain there: of these only the address is known. */
-static json_object *only_on(json_object *flat, const char *address)
-{
-	json_object *kept = json_object_new_array();
-
-	FOR_ITEMS (b, flat)
-		if (strcmp(get_text(b, get_bool(b, "draining") ? "address" : "agent", ""),
-			    address) == 0)
-			json_object_array_add(kept, json_object_get(b));
-	return kept;
+			json_object_object_add(b, "vip", json_object_get(get(v, "vip")));
+			json_object_object_add(b, "protocol", json_object_get(get(v, "protocol")));
+			json_object_object_add(b, "draining", json_object_new_boolean(draining));
+			json_object_array_add(l->json, json_object_get(b));
+		}
 }
 
 int run_backends(const struct options *o, int argc, char **argv)
 {
+	const char *path = o->json ? "/v1/table?fresh=1&q=" : "/v1/table?fresh=1&brief=backends&q=";
 	AUTO_FREE char *node = NULL;
-	json_object *vips, *flat, *kept;
+	AUTO_JSON json_object *vips = NULL, *json = o->json ? json_object_new_array() : NULL;
 	int status = argc > 0 ? node_address(o, argv[0], &node) : 0;
+	struct backend_list l = {node, json};
 
-	if (!status)
-		status = ask_vips(o, true, node ? 0 : argc, argv, &vips);
-	if (status)
-		return status;
-	flat = flatten(vips);
-	json_object_put(vips);
-	if (node) {
-		kept = only_on(flat, node);
-		json_object_put(flat);
-		flat = kept;
+	if (!status && (argc == 0 || node)) {
+		status = client_each(o->socket, path, false, list_backends, &l);
+	} else if (!status) {
+		json_object *found = NULL;
+
+		status = ask_vips(o, path, argc, argv, &found);
+		vips = status ? NULL : found;
 	}
-	return show_json_or(o, flat, show_flat, judge_backends);
+	FOR_ITEMS (v, vips)
+		list_backends(&l, v);
+	if (l.columns)
+		columns_print(l.columns, stdout, 0);
+	else if (!status && json)
+		print_json(json);
+	else if (!status)
+		puts("There are no backends.");
+	return status ?: l.status;
 }
 
 /* --- diff and flush -------------------------------------------------------- */

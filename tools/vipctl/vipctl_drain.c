@@ -11,6 +11,7 @@
 #include "answer.h"
 #include "client.h"
 #include "distance.h"
+#include "drain_count.h"
 #include "drain_warnings.h"
 #include "host_names.h"
 #include "ipvs/model.h"
@@ -18,9 +19,6 @@
 #include "show.h"
 #include "vipctl.h"
 
-/* Each node counts its connections once a second, and needs a moment to tell the others. */
-#define COUNTED_AFTER 3.0 /* s */
-#define ASK_EVERY 500000  /* us */
 /* The name of a drained primary moves only when another server's node has heard of the drain, and takes it. */
 #define TAKEN_WITHIN (2 * NSEC_PER_SEC)
 #define ASK_TAKEN_EVERY 100000 /* us */
@@ -81,7 +79,7 @@ static int parse(const struct options *o, const char *command, int argc, char **
 			time = argv[i] + 6;
 		else if (strncmp(argv[i], "--cut-after=", 12) == 0)
 			cut = argv[i] + 12;
-		else if (*argv[i] == '-' || n++ > 0)
+		else if (*argv[i] == '-' || !*argv[i] || n++ > 0) /* an empty variable must not mean this node */
 			n = 2;
 		else
 			target = argv[i];
@@ -301,7 +299,7 @@ static bool awaits_count(const struct options *o, json_object *drain, nsec_t *un
 			json_object_get_string(json_object_array_get_idx(silent, 0)));
 		fflush(stdout);
 	}
-	*until = now_ns() + (nsec_t)(COUNTED_AFTER * NSEC_PER_SEC) + distance_allowance(o->socket);
+	*until = now_ns() + COUNTED_AFTER + distance_allowance(o->socket);
 	return true;
 }
 
@@ -315,8 +313,7 @@ static int wait_until_idle(const struct options *o, json_object *what, json_obje
 
 	while (awaits_count(o, *drain, &counted) || get_int(*drain, "connections") > 0 ||
 		is_used(*drain) || get_length(get(*drain, "leaving_pools")) > 0 ||
-		get_seconds(get(*drain, "drained"), "since") <
-			COUNTED_AFTER + (double)distance_allowance(o->socket) / NSEC_PER_SEC) {
+		!drain_is_counted(o->socket, *drain)) {
 		if (!o->json && get_int(*drain, "connections") != shown &&
 			get_int(*drain, "connections") > 0)
 			show_left(*drain);
@@ -325,9 +322,8 @@ static int wait_until_idle(const struct options *o, json_object *what, json_obje
 			show_leaving(get(*drain, "leaving_pools"));
 			pools_shown = true;
 		}
-		json_object_put(*drain);
-		*drain = NULL;
-		usleep(ASK_EVERY);
+		drain_pause(*drain);
+		json_object_put(STEAL(*drain));
 		status = ask(o, what, drain);
 		if (status)
 			return status;

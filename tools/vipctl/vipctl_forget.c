@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* vipctl forget: all nodes forget a host that has left. */
+/* vipctl forget: all nodes forget a host that has left, or the name of a VIP that has gone. */
 #include <stdio.h>
 
 #include "agent/base/util.h"
@@ -60,6 +60,30 @@ static char *resolve(const struct options *o, const char *text)
 	return NULL;
 }
 
+/* A host with this name comes first. The resolver is not asked for a whole name, which it may still know as the VIP's. */
+static bool means_vip(const struct options *o, const char *text)
+{
+	struct named_host host;
+
+	return host_is_gone_vip(o, text) &&
+	       (strchr(text, '.') ? host_find_member : host_find)(o, text, &host) == 0 &&
+	       !*host.address;
+}
+
+static int forget_name(const struct options *o, const char *text)
+{
+	AUTO_FREE char *escaped = client_escape(text), *path = xasprintf("/v1/gone?q=%s", escaped);
+	AUTO_JSON json_object *answer = NULL;
+	int status = client_ask(o->socket, "POST", path, &answer);
+
+	if (!status && o->json)
+		print_json(answer);
+	else if (!status)
+		printf("%s is forgotten: its look-ups are no problem any more.\n",
+			get_text(answer, "name", "?"));
+	return status;
+}
+
 int run_forget(const struct options *o, int argc, char **argv)
 {
 	AUTO_FREE char *node = NULL, *escaped = NULL, *path = NULL;
@@ -74,9 +98,11 @@ int run_forget(const struct options *o, int argc, char **argv)
 		else if (*argv[i] != '-' || !argv[i][1])
 			text = argv[i];
 		else {
-			fputs("Usage: vipctl forget [--force] NODE\n", stderr);
+			fputs("Usage: vipctl forget [--force] NODE|NAME\n", stderr);
 			return 2;
 		}
+	if (means_vip(o, text))
+		return forget_name(o, text);
 	node = resolve(o, text);
 	if (!node)
 		return 1;

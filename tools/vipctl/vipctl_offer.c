@@ -14,13 +14,17 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/base/array.h"
 #include "agent/base/util.h"
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/service.h"
+#include "agent/sources/services/unit_offer.h"
 #include "client.h"
+#include "tools/vipctl/offer/crash.h"
 #include "tools/vipctl/offer/drain.h"
 #include "tools/vipctl/offer/files.h"
 #include "tools/vipctl/offer/report.h"
+#include "vip_clients.h"
 #include "vipctl.h"
 
 #define DEFAULT_DIR "/run/vipd-services"
@@ -29,6 +33,7 @@ struct service_options {
 	const char *vip, *port, *protocol, *check, *check_interval, *dir, *address, *drain;
 	const char *more[OPTION_TABLE_MAX]; /* each is a line of the file, if it is given */
 	bool keep, has_dir;
+	uint16_t only_port; /* `withdraw` leaves the offers for other ports alone; 0: it takes all */
 };
 
 /* Without a value it says "yes". */
@@ -199,6 +204,31 @@ static int tell(const char *path, int r)
 	return r < 0;
 }
 
+/* Returns the port on this node of the offer in a file, or 0. */
+static uint16_t port_of(const char *path)
+{
+	AUTO_FREE char *text = file_content(path);
+	struct offered its;
+
+	return text && offer_parse(&(struct offer_settings){0}, text, &its) ? its.port : 0;
+}
+
+static bool is_meant(const struct service_options *s, const char *path)
+{
+	return !s->only_port || port_of(path) == s->only_port;
+}
+
+/* `verb` is "removes" or "replaces". */
+static void tell_unit(const char *verb, const char *path)
+{
+	AUTO_FREE char *unit = unit_offer_owner(path);
+
+	fprintf(stderr,
+		"vipctl: warning: this %s the offer of unit %s, for port %u; a restart of that unit "
+		"brings it back\n",
+		verb, unit, port_of(path));
+}
+
 /* The files that offer the service on this node already. */
 struct existing {
 	struct offer_settings settings;
@@ -229,6 +259,11 @@ static bool existing_find(struct existing *e, const struct options *o,
 	e->path = xasprintf("%s/%s.conf", e->settings.services_dir, name);
 	if (offer_parse(&e->settings, section, &e->service))
 		e->files = offer_files_find(&e->settings, &e->service, e->path);
+	for (size_t i = e->files.n; i-- > 0;)
+		if (e->files.list[i].author != OFFER_BY_PERSON && !is_meant(s, e->files.list[i].path)) {
+			free(e->files.list[i].path);
+			ARRAY_REMOVE(e->files.list, e->files.n, i);
+		}
 	return true;
 }
 
@@ -248,10 +283,13 @@ static int existing_remove(const struct existing *e, enum offer_author author, c
 
 	for (size_t i = 0; i < e->files.n; i++) {
 		const char *path = e->files.list[i].path;
-		int r = 0;
+		int r;
 
-		if (e->files.list[i].author == author && strcmp(path, except) != 0)
-			r = offer_file_remove(path, author == OFFER_BY_KEEP);
+		if (e->files.list[i].author != author || strcmp(path, except) == 0)
+			continue;
+		if (author == OFFER_BY_UNIT)
+			tell_unit("removes", path);
+		r = offer_file_remove(path, author == OFFER_BY_KEEP);
 		status |= r != -ENOENT && tell(path, r);
 	}
 	return status;
@@ -322,15 +360,16 @@ static int keep(const struct options *o, const struct service_options *s, const 
 				       changed, s->check});
 }
 
-/* A person's offer for the port of a unit's takes the place of that. Otherwise any unit that stops would withdraw it. */
+/* A person's offer for the port of a unit's takes the place of that. Otherwise any unit that stops would withdraw it.
+ * But in the file of a unit that has failed, it would count as crashed. */
 static void join_unit(const struct existing *e, char **path)
 {
 	for (const struct offer_file *f = e->files.list; f && f < e->files.list + e->files.n; f++) {
-		AUTO_FREE char *text = f->author == OFFER_BY_UNIT ? file_content(f->path) : NULL;
-		struct offered its;
+		AUTO_FREE char *unit = f->author == OFFER_BY_UNIT ? unit_offer_owner(f->path) : NULL;
 
-		if (text && offer_parse(&e->settings, text, &its) && its.port == e->service.port &&
+		if (unit && port_of(f->path) == e->service.port && !offer_unit_has_failed(unit) &&
 			rename(*path, f->path) == 0) {
+			tell_unit("replaces", f->path);
 			free(*path);
 			*path = xstrdup(f->path);
 		}
@@ -459,7 +498,8 @@ static int withdraw(
 {
 	CLEANUP(existing_done) struct existing e = {0};
 	AUTO_FREE char *section = NULL;
-	int r = offer_file_remove(path, false);
+	AUTO_FREE char *what = xasprintf("%s%s%s", s->vip, s->port ? " --port=" : "", str_or(s->port, ""));
+	int r = is_meant(s, path) ? offer_file_remove(path, false) : -ENOENT;
 
 	if (r < 0 && r != -ENOENT)
 		return tell(path, r);
@@ -468,7 +508,7 @@ static int withdraw(
 	section = section_of(s, name);
 	if (!existing_find(&e, o, s, name, section))
 		return r == 0 ? 0 : tell_unknown_folder();
-	return withdraw_existing(o, &e, s->vip, r == 0, in_unit);
+	return withdraw_existing(o, &e, what, r == 0, in_unit);
 }
 
 /* Only the offer's file knows the port on this node. */
@@ -476,7 +516,8 @@ static struct offer_drain drain_offer(const struct options *o, const struct serv
 	const char *name, const char *path, bool in_unit, unsigned long seconds)
 {
 	CLEANUP(existing_done) struct existing e = {0};
-	AUTO_FREE char *text = file_content(path), *section = section_of(s, name);
+	AUTO_FREE char *text = is_meant(s, path) ? file_content(path) : NULL;
+	AUTO_FREE char *section = section_of(s, name);
 	struct offer_drain drain = {0};
 	struct offered_list l = {0};
 
@@ -488,6 +529,36 @@ static struct offer_drain drain_offer(const struct options *o, const struct serv
 		drain = offer_drain_begin(o->socket, l.list, seconds);
 	offered_done(&l);
 	return drain;
+}
+
+/* If the unit stops because of a crash, this marks its offer instead of withdrawing it, and returns true. */
+static bool keep_crashed(const struct service_options *s, const char *path, const char *unit)
+{
+	AUTO_FREE char *text = is_meant(s, path) ? file_content(path) : NULL, *marked = NULL;
+	AUTO_FREE char *crashed = text ? offer_find_crash(unit) : NULL;
+
+	if (!crashed)
+		return false;
+	marked = xasprintf("%s" UNIT_OFFER_CRASHED "%s\n", text, crashed);
+	if (tell(path, offer_file_write(path, marked, false)))
+		return false;
+	fprintf(stderr,
+		"vipctl: %s has crashed, so %s is down unless it has another instance; to remove it, "
+		"run: vipctl withdraw %s --port=%u\n",
+		crashed, s->vip, s->vip, port_of(path));
+	return true;
+}
+
+/* Takes --port for `withdraw`. False: it has told what is wrong. */
+static bool take_only_port(struct service_options *s, const char *name)
+{
+	CLEANUP(offered_done) struct offered_list l = {0};
+	AUTO_FREE char *section = section_of(s, name);
+
+	if (read_section(&l, section) > 0 || !l.n)
+		return false;
+	s->only_port = l.list->port;
+	return true;
 }
 
 int run_withdraw(const struct options *o, int argc, char **argv)
@@ -505,11 +576,17 @@ int run_withdraw(const struct options *o, int argc, char **argv)
 		return 2;
 	}
 	name = name_of(&s);
+	if (s.port && !take_only_port(&s, name))
+		return 2;
 	path = path_of(&s, name, unit);
 	if (access(path, F_OK) < 0) { /* a person has replaced it, or an earlier release has written it */
 		free(path);
 		path = path_of(&s, name, NULL);
 	}
+	if (unit && is_unit_stopping() && keep_crashed(&s, path, unit))
+		return 0;
+	if (!is_unit_stopping())
+		vip_clients_warn(o->socket, s.vip, s.protocol, !unit && !s.port);
 	if (seconds)
 		drain = drain_offer(o, &s, name, path, unit, seconds);
 	r = withdraw(o, &s, name, path, unit);

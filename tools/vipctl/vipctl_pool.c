@@ -393,6 +393,16 @@ static void show_old_processes(json_object *instance)
 			get_text(instance, "host", "?"), n, n == 1 ? "" : "es");
 }
 
+static void show_server_errors(json_object *instance)
+{
+	FOR_ITEMS (item, pool_report_read(instance).server_errors) {
+		const struct server_errors e = server_errors_read(item);
+		AUTO_FREE char *text = server_errors_say(&e, get_text(instance, "host", "?"));
+
+		printf("%s%s.\n", item_i ? "" : "\n", text);
+	}
+}
+
 static int show_status(const struct options *o, json_object *pool)
 {
 	const char *const headings[] = {"NAME", has_mesos(o) ? "TASK ID" : "INSTANCE", "STATE"};
@@ -423,7 +433,11 @@ static int show_status(const struct options *o, json_object *pool)
 			!get_bool(instance, "silent"))
 			printf("\n%s still serves version %" PRId64 ".\n", get_text(instance, "host", "?"),
 				(int64_t)report.version);
+		if (report.taken_stats_port)
+			printf("\n%s " POOL_STATS_TAKEN ".\n", get_text(instance, "host", "?"),
+				report.taken_stats_port);
 		show_old_processes(instance);
+		show_server_errors(instance);
 		show_closed(instance);
 		fails |= show_faults(instance, report.faults.down) || report.faults.closed ||
 			 report.faults.incomplete;

@@ -94,7 +94,7 @@ static void show_list(const struct top *t, json_object *answer)
 	if (get(answer, "error"))
 		printf("; no counters: %s\n\n", get_text(answer, "error", "?"));
 	else
-		printf("; counted %s ago\n\n", time_text(get_seconds(answer, "age"), buf));
+		printf("; counted %s ago, only from this host\n\n", time_text(get_seconds(answer, "age"), buf));
 	for (size_t i = 0; i < get_length(vips); i++)
 		add_row(c, json_object_array_get_idx(vips, i));
 	columns_print(c, stdout, 0);

@@ -135,6 +135,14 @@ const uint8_t *facts_get(const struct facts *f, uint64_t node, const char *key, 
 	return d && d->n ? d->bytes : NULL;
 }
 
+char *facts_get_text(const struct facts *f, uint64_t node, const char *key)
+{
+	size_t n = 0;
+	const uint8_t *bytes = facts_get(f, node, key, &n);
+
+	return bytes ? xstrndup((const char *)bytes, n) : NULL;
+}
+
 void facts_refuse(struct facts *f, const struct exchange_life *list, size_t n)
 {
 	exchange_refuse(f->exchange, now_ns(), list, n);

@@ -26,6 +26,8 @@ int facts_set(struct facts *f, const char *key, const uint8_t *bytes, size_t n);
 
 /* A document of any node; NULL: there is none. Valid until the event loop goes on. */
 const uint8_t *facts_get(const struct facts *f, uint64_t node, const char *key, size_t *ret_n);
+/* The same as a text, which the caller frees; NULL: there is none. */
+char *facts_get_text(const struct facts *f, uint64_t node, const char *key);
 
 #define FACTS_LISTENERS_MAX 20
 /* Calls `changed` when a document of another node has changed or is gone; never from within facts_set(). */

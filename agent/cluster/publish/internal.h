@@ -50,7 +50,8 @@ struct loan {
 
 struct publish {
 	struct publish_options options;
-	nsec_t now, listen_until;
+	nsec_t now, listen_until, grace;
+	nsec_t slowness; /* of the own master if it leads, otherwise of that of `top`; 0: it is not slow */
 	uint64_t random;
 	enum publish_mode mode;
 
@@ -83,7 +84,7 @@ struct publish {
 	bool leading;
 	bool claimed;    /* since the own master leads */
 	bool listened;   /* has waited long enough for other publishers */
-	nsec_t own_at;   /* the last publish_lead(); 0: the own master does not lead */
+	nsec_t own_at;   /* the own master's last proof; 0: it does not lead */
 	nsec_t yield_at; /* the last time it yielded to a greater term */
 	nsec_t claimed_at, sent_at, remind_at;
 	nsec_t fetched_at; /* when all nodes should have the last change that was too large for a delta */

@@ -8,7 +8,7 @@
  *	    |       v                   not confirmed for `timeout`       |    | yields, or its
  *	    +--- polling <------------------------------------------------+    | master leads no more
  *	 hears one                                                             v
- *	 again             from any: its own master leads ---------------> leading
+ *	 after a poll      from any: its own master leads ---------------> leading
  *
  * Everything that happens ends in settle(): it applies pending deltas, fetches what is missing, and updates the mode.
  * Only set_mode() changes the mode.
@@ -17,11 +17,14 @@
 
 #include <sys/param.h>
 
-#define TIMEOUT (15 * NSEC_PER_SEC)
+#define TIMEOUT (6 * NSEC_PER_SEC)
 /* After its start a node waits this long for a publisher before it polls; and longer if it hears one, but has no
  * table. */
 #define LISTEN_TIME (2 * NSEC_PER_SEC)
-#define LISTEN_TIME_HEARD (8 * NSEC_PER_SEC)
+#define LISTEN_TIME_HEARD (4 * NSEC_PER_SEC)
+/* A node that hears a publisher again puts its next poll off until this long after the last one. It needs POLL_MARGIN
+ * and two announcements: at most 6.5 s with a subscription. A publisher that polls may take a second try. */
+#define RETURN_TIME (9 * NSEC_PER_SEC)
 /* When all nodes start at once, the publisher announces something only after it has waited for others and polled its
  * master. A node that polls before that would have changes some seconds later, and load the master. */
 #define CLAIM_TIME (2 * NSEC_PER_SEC)
@@ -30,17 +33,20 @@
 /* The overlay may deliver old announcements, but then all at once. If two arrive this far apart, the publisher sent the
  * second one after the first one arrived. */
 #define RETURN_AFTER (2 * NSEC_PER_SEC)
+/* The first messages of a term are few. If they are old, they need far less time to arrive together. */
+#define FRESH_BEATS 32
+#define FRESH_RETURN_AFTER (300 * NSEC_PER_MSEC)
 /* After a longer silence an announcement may be old: this begins anew. */
 #define SERIES_GAP (8 * NSEC_PER_SEC)
-/* Polls are at most 5 s apart. One that comes earlier than this needs no announcement. */
-#define ANNOUNCE_MIN (3500 * NSEC_PER_MSEC)
-/* If there was no poll for this long, the publisher still has to announce something. */
-#define REMIND_AFTER (5 * NSEC_PER_SEC)
+/* Proofs are 3 s apart, and polls at most 5 s. One that comes earlier than this needs no announcement. */
+#define ANNOUNCE_MIN (2 * NSEC_PER_SEC)
+/* A publisher that has sent nothing for this long asks for a proof. */
+#define REMIND_AFTER (4500 * NSEC_PER_MSEC)
 #define REMIND_AGAIN NSEC_PER_SEC
-/* A node that polls returns to a publisher after several announcements at intervals of RETURN_AFTER. A new publisher
- * therefore announces that often at first. */
-#define FRESH_TIME (12 * NSEC_PER_SEC)
-#define FRESH_PAUSE (RETURN_AFTER + 100 * NSEC_PER_MSEC)
+/* A node that polls returns to a publisher after several announcements, and it drops those that come before it sees
+ * that publisher's node up. A new publisher therefore announces often at first. */
+#define FRESH_TIME (3 * NSEC_PER_SEC)
+#define FRESH_PAUSE (FRESH_RETURN_AFTER + 50 * NSEC_PER_MSEC)
 /* Deltas may arrive in the wrong order; the overlay delivers the missing one within 250 ms. */
 #define GAP_TIME (300 * NSEC_PER_MSEC)
 /* If a change is too large for deltas, the neighbours ask the publisher at random times within this one. */
@@ -51,12 +57,15 @@
 #define FETCH_TIME (500 * NSEC_PER_MSEC)
 #define FETCH_TIME_PER_RECORD (30 * NSEC_PER_USEC)
 #define FETCH_TIME_MAX (4 * NSEC_PER_SEC)
-/* A publisher announces every 5 s. After QUIET it may be gone. After CLAIM_QUIET one that was never heard itself is
- * gone, and a leader that yielded to it claims a greater term. */
+/* A publisher announces at least every 5 s. After QUIET it may be gone. After CLAIM_QUIET a leader that yielded to it
+ * claims a greater term. That may be a former leader, so it waits longer than nodes do before they poll. */
 #define QUIET (6 * NSEC_PER_SEC)
-#define CLAIM_QUIET (11 * NSEC_PER_SEC)
+#define CLAIM_QUIET (15 * NSEC_PER_SEC)
 /* An announcement this long after a poll is newer than the poll. */
-#define POLL_MARGIN NSEC_PER_SEC
+#define POLL_MARGIN (500 * NSEC_PER_MSEC)
+/* TIMEOUT has room for a master that needs less than this for its state. */
+#define SLOWNESS_MIN NSEC_PER_SEC
+#define SLOWNESS_MAX (60 * NSEC_PER_SEC)
 #define TELL_AGAIN (5 * NSEC_PER_SEC)
 
 static void set_now(struct publish *p, nsec_t now)
@@ -98,7 +107,8 @@ static void announce(struct publish *p, uint8_t flags)
 	struct message m = {.kind = PUBLISH_ANNOUNCE,
 		.version = p->have,
 		.beat = ++p->own_beat,
-		.flags = flags};
+		.flags = flags,
+		.slowness_ms = (uint32_t)(p->slowness / NSEC_PER_MSEC)};
 
 	memcpy(m.root, store_root(p->store), STORE_DIGEST);
 	p->sent_at = p->now;
@@ -137,6 +147,8 @@ static void send_delta(struct publish *p, const uint8_t *before, const uint8_t *
 		parts[i].beat = ++p->own_beat;
 		publish_send(p, 0, 0, &parts[i]);
 	}
+	if (p->slowness) /* a delta has no room for it */
+		announce(p, 0);
 }
 
 static void tell(struct publish *p, uint64_t neighbour)
@@ -158,7 +170,7 @@ void publish_tell_top(struct publish *p, uint64_t except)
 
 static nsec_t timeout_of(const struct publish *p)
 {
-	return p->options.timeout ? p->options.timeout : TIMEOUT;
+	return (p->options.timeout ?: TIMEOUT) + p->grace + p->slowness;
 }
 
 bool publish_believes(const struct publish *p, const struct version *v, bool speaks)
@@ -349,7 +361,7 @@ static bool pending_step(struct publish *p)
 static void confirm(struct publish *p)
 {
 	/* A node whose own master leads is about to publish a newer table. */
-	if (p->mode == PUBLISH_LISTENING && !p->own_at &&
+	if ((p->mode == PUBLISH_LISTENING || p->mode == PUBLISH_POLLING) && !p->own_at &&
 		(!p->polled_at || p->said_after >= p->polled_at + POLL_MARGIN))
 		set_mode(p, PUBLISH_FOLLOWING);
 	if (p->mode != PUBLISH_FOLLOWING)
@@ -389,6 +401,12 @@ static void settle(struct publish *p)
 		remind(p);
 }
 
+/* Until then a node that hears a publisher again does not poll. A slow master delays both announcements. */
+static nsec_t return_end(const struct publish *p)
+{
+	return p->polled_at + RETURN_TIME + p->grace + 2 * p->slowness;
+}
+
 /* Something came from the publisher of `top` itself. */
 static void take_beat(struct publish *p, const struct version *v, uint32_t beat)
 {
@@ -396,13 +414,13 @@ static void take_beat(struct publish *p, const struct version *v, uint32_t beat)
 		return;
 	if (version_cmp_epoch(v, &p->beat_of) == 0 && beat <= p->beat)
 		return; /* an old message */
-	if (p->beat_at == 0 || p->now - p->beat_at > SERIES_GAP ||
+	if (p->beat_at == 0 || p->now - p->beat_at > SERIES_GAP + p->slowness ||
 		version_cmp_epoch(v, &p->beat_of) != 0) {
 		p->beat_mark = p->now;
 		p->said_after = 0;
 		p->live = false;
 	}
-	if (p->now - p->beat_mark >= RETURN_AFTER) {
+	if (p->now - p->beat_mark >= (beat <= FRESH_BEATS ? FRESH_RETURN_AFTER : RETURN_AFTER)) {
 		p->said_after = p->beat_mark;
 		p->beat_mark = p->now;
 	}
@@ -414,10 +432,8 @@ static void take_beat(struct publish *p, const struct version *v, uint32_t beat)
 		p->live = true;
 		p->contested = false;
 	}
-	if (p->mode == PUBLISH_POLLING && p->live) {
-		p->listen_until = p->now + LISTEN_TIME_HEARD;
+	if (p->mode == PUBLISH_POLLING && p->polled_at && p->now < return_end(p))
 		set_mode(p, PUBLISH_LISTENING);
-	}
 }
 
 void publish_vouched(struct publish *p, nsec_t silence)
@@ -469,6 +485,7 @@ static void take_announcement(struct publish *p, const struct message *m)
 	bool raised = publish_note(p, &m->version, m->root, true);
 
 	p->counts.announcements++;
+	p->slowness = MIN(m->slowness_ms * NSEC_PER_MSEC, SLOWNESS_MAX);
 	if (m->flags & ANNOUNCE_LAST) {
 		if (version_cmp_epoch(&m->version, &p->top) == 0) {
 			p->left = true;
@@ -592,7 +609,8 @@ static bool winner_is_gone(const struct publish *p)
 	bool heard = version_cmp_epoch(&p->beat_of, &p->top) == 0;
 	nsec_t since = heard && p->beat_at > p->yield_at ? p->beat_at : p->yield_at;
 
-	return p->left || p->now - since > (heard ? timeout_of(p) : CLAIM_QUIET);
+	return p->left || !publish_believes(p, &p->top, true) ||
+	       p->now - since > MAX(timeout_of(p), CLAIM_QUIET);
 }
 
 static void claim(struct publish *p)
@@ -623,8 +641,8 @@ static void keep_table(struct publish *p, const struct vip_table *table)
 	vip_table_free(before);
 }
 
-/* Holds this table, and tells all nodes. */
-static void publish_changes(struct publish *p, const struct vip_table *table)
+/* Holds this table, and tells all nodes. False if it has to wait until they have fetched the last one. */
+static bool publish_changes(struct publish *p, const struct vip_table *table)
 {
 	uint8_t before[STORE_DIGEST];
 	size_t n;
@@ -634,19 +652,17 @@ static void publish_changes(struct publish *p, const struct vip_table *table)
 
 	if (n == 0 && p->have.seq > 0) {
 		keep_table(p, table);
-		if (p->now - p->sent_at >= (is_fresh(p) ? RETURN_AFTER : ANNOUNCE_MIN))
+		if (p->own_at >= p->sent_at + (is_fresh(p) ? FRESH_RETURN_AFTER : ANNOUNCE_MIN))
 			announce(p, 0);
-		return;
+		return true;
 	}
-	if (n > FETCH_SMALL_CHANGE && p->have.seq > 0 && p->now < p->fetched_at) {
-		p->remind_at = p->fetched_at;
-		return;
-	}
+	if (n > FETCH_SMALL_CHANGE && p->have.seq > 0 && p->now < p->fetched_at)
+		return false;
 	s = store_copy(p->store);
 	if (store_apply(s, changes, n) < 0) { /* too large */
 		p->counts.refused++;
 		store_free(s);
-		return;
+		return true;
 	}
 	memcpy(before, store_root(p->store), STORE_DIGEST);
 	store_free(p->store);
@@ -658,12 +674,16 @@ static void publish_changes(struct publish *p, const struct vip_table *table)
 		announce(p, 0);
 	else
 		send_delta(p, before, changes, n);
+	return true;
 }
 
-bool publish_lead(struct publish *p, nsec_t now, const struct vip_table *table)
+bool publish_lead(struct publish *p, nsec_t now, nsec_t proved, const struct vip_table *table)
 {
 	set_now(p, now);
-	p->own_at = p->remind_at = p->now;
+	if (p->now > proved + timeout_of(p))
+		return p->mode != PUBLISH_FOLLOWING;
+	p->own_at = MIN(proved, p->now);
+	p->remind_at = p->now + FRESH_PAUSE;
 	p->lead_due = false;
 	if (!p->options.may_lead)
 		return false;
@@ -679,13 +699,19 @@ bool publish_lead(struct publish *p, nsec_t now, const struct vip_table *table)
 	}
 	if (!p->leading)
 		claim(p);
-	p->remind_at = p->now + (is_fresh(p) ? FRESH_PAUSE : REMIND_AFTER);
-	publish_changes(p, table);
+	if (!publish_changes(p, table))
+		p->remind_at = p->fetched_at;
+	else if (p->sent_at + REMIND_AFTER > p->now)
+		p->remind_at = p->sent_at + (is_fresh(p) ? FRESH_PAUSE : REMIND_AFTER);
+	else
+		p->remind_at = p->now + REMIND_AFTER; /* the table is too large */
 	return true;
 }
 
 void publish_stop_leading(struct publish *p, nsec_t now)
 {
+	const nsec_t proved = p->own_at;
+
 	set_now(p, now);
 	p->own_at = 0;
 	p->claimed = false;
@@ -695,7 +721,7 @@ void publish_stop_leading(struct publish *p, nsec_t now)
 	announce(p, ANNOUNCE_LAST);
 	p->leading = p->live = false;
 	p->left = true;
-	p->confirmed_at = p->now;
+	p->confirmed_at = proved;
 	set_mode(p, PUBLISH_FOLLOWING);
 }
 
@@ -706,10 +732,19 @@ void publish_set_may_lead(struct publish *p, nsec_t now, bool may)
 	p->options.may_lead = may;
 }
 
-void publish_polled(struct publish *p, nsec_t now)
+void publish_set_slowness(struct publish *p, nsec_t slowness)
 {
-	set_now(p, now);
-	p->polled_at = p->now;
+	p->slowness = slowness < SLOWNESS_MIN ? 0 : MIN(slowness, SLOWNESS_MAX);
+}
+
+void publish_set_grace(struct publish *p, nsec_t grace)
+{
+	p->grace = grace;
+}
+
+void publish_polled(struct publish *p, nsec_t at)
+{
+	p->polled_at = at;
 }
 
 /* ---- time ---- */
@@ -719,14 +754,16 @@ static nsec_t listen_extension(const struct publish *p)
 {
 	bool heard = p->beat_at && p->now - p->beat_at <= SERIES_GAP;
 
-	if (p->options.may_lead)
-		return beats(p) ? LISTEN_TIME_HEARD : 0;
-	return heard ? LISTEN_TIME_HEARD : p->n_neighbours ? CLAIM_TIME : 0;
+	if (p->options.may_lead ? beats(p) : heard)
+		return LISTEN_TIME_HEARD + p->grace;
+	return p->n_neighbours && !p->options.may_lead ? CLAIM_TIME : 0;
 }
 
 static nsec_t listen_end(const struct publish *p)
 {
-	return MIN(p->listen_until + listen_extension(p), p->gives_up_at ?: NEVER);
+	const nsec_t end = p->polled_at ? return_end(p) : p->listen_until + listen_extension(p);
+
+	return MIN(end, p->gives_up_at ?: NEVER);
 }
 
 static nsec_t follow_end(const struct publish *p)
@@ -883,6 +920,7 @@ void publish_status(struct publish *p, struct publish_status *ret)
 	ret->announced = p->top;
 	ret->term = p->term;
 	ret->n_records = store_count(p->store);
+	ret->timeout = timeout_of(p);
 	ret->heard = p->leading ? p->now : p->beat_at;
 	ret->confirmed = p->leading ? p->own_at : p->confirmed_at;
 	ret->fetching = p->fetch.state != FETCH_IDLE;

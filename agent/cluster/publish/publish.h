@@ -8,7 +8,7 @@
  * messages and what the daemon has to do. The simulation runs the same code.
  *
  * What is published. The whole table is a set of small records with a digest (record.h, store.h); wire.h shows the
- * messages. A table has a version: term, node and sequence, compared in this order. After each poll of its master the
+ * messages. A table has a version: term, node and sequence, compared in this order. After each answer of its master the
  * publisher multicasts an announcement (nothing is new) or a delta. A delta names the digests of the content before
  * and after it. A node applies it to a copy if it holds the content before, and uses the copy if its digest is right.
  * A node that has missed something compares the digests of 1,024 buckets with a neighbour, and fetches the buckets
@@ -33,15 +33,17 @@
  * its table. Nodes that poll that master do, too. This ends when the master notices, within the time-out of its
  * ZooKeeper session.
  *
- * Who follows. A node believes versions only from nodes that its daemon takes for masters. It counts on a publisher
- * that announces something at least once per `timeout`. The node's table is confirmed while it is the announced one.
- * If it was not confirmed for `timeout`, or the publisher's process has ended, the node polls Mesos itself.
+ * Who follows. A node believes versions only from nodes that its daemon takes for masters. Its table is confirmed while
+ * it is the announced one, and the publisher announces only when its master has just proved that it leads. So one rule
+ * covers all faults of masters, publishers and the overlay: a node whose table was not confirmed for `timeout` polls Mesos
+ * itself. It does so earlier if the publisher's process has ended. It waits longer by the time that a slow master needs
+ * for its state, because its own poll would take as long, and make that master slower still.
  *
  * Which is newer, a polled or a published table? A node that polls returns to a publisher when it has heard it for a
  * while, and holds a version that the publisher sent after this node's last poll. The overlay may deliver
  * announcements up to a minute late, but then all at once. So an announcement is that new if it arrives RETURN_AFTER
- * later than another one that arrived after the poll. A node that has just started needs only a neighbour that hears
- * the publisher.
+ * later than another one that arrived after the poll. The node puts its next poll off for that, but only by seconds. A
+ * node that has just started needs only a neighbour that hears the publisher.
  *
  * For the same reason a greater term alone changes nothing. See contest() in publish.c for when a new publisher must
  * be heard twice.
@@ -59,7 +61,7 @@ struct publish_options {
 	uint64_t node;  /* this node's id in the overlay; not 0 */
 	uint64_t term;  /* the greatest that was written down; 0: none */
 	bool may_lead;  /* a Mesos master runs beside it */
-	nsec_t timeout; /* poll Mesos without a confirmation for this long; 0: 15 s */
+	nsec_t timeout; /* poll Mesos without a confirmation for this long; 0: 6 s */
 	uint64_t seed;  /* of all randomness */
 	/* Whether `node` is a master, so that its versions count; and, if it `speaks` itself, whether it is up now.
 	 * Do not pass on what a node sent before it was restarted. */
@@ -91,17 +93,21 @@ void publish_node_ended(struct publish *p, nsec_t now, uint64_t node, nsec_t wai
 
 /* ---- in: from the daemon ---- */
 
-/* The own master leads, and this is its table. Call this after each poll, even if nothing has changed. True if this
- * node should use the table; false if it follows another publisher. With `table` NULL it is not ready yet, and nothing
- * is published. It may keep a share of the table (vip_table_share()). */
-bool publish_lead(struct publish *p, nsec_t now, const struct vip_table *table);
+/* The own master leads, as it has last shown at the time `proved`, and this is its table. Call this after each proof, even
+ * if nothing has changed. True if this node should use the table; false if it follows another publisher. With `table`
+ * NULL it is not ready yet, and nothing is published. It may keep a share of the table (vip_table_share()). */
+bool publish_lead(struct publish *p, nsec_t now, nsec_t proved, const struct vip_table *table);
+/* The own master has needed this long for its last state. Call this before publish_lead(). */
+void publish_set_slowness(struct publish *p, nsec_t slowness);
 /* Whether a Mesos master runs beside it. */
 void publish_set_may_lead(struct publish *p, nsec_t now, bool may);
 /* The own master does not lead. */
 void publish_stop_leading(struct publish *p, nsec_t now);
 
-/* A table that was polled by this node is in force now. */
-void publish_polled(struct publish *p, nsec_t now);
+/* Nodes wait so much longer for a publisher, because the polls of a large cluster would load a slow master more. */
+void publish_set_grace(struct publish *p, nsec_t grace);
+/* A table that this node has polled at that time is in force now. */
+void publish_polled(struct publish *p, nsec_t at);
 
 void publish_tick(struct publish *p, nsec_t now);
 nsec_t publish_deadline(const struct publish *p); /* UINT64_MAX: none */
@@ -115,8 +121,7 @@ enum publish_output_kind {
 	OUTPUT_MODE,      /* publish_mode() has changed */
 	OUTPUT_TABLE,     /* publish_copy() is in force now */
 	OUTPUT_CONFIRMED, /* it still is */
-	OUTPUT_LEAD,      /* ask its own master again, or if its events say that nothing is new,
-				 * call publish_lead() */
+	OUTPUT_LEAD,      /* ask its own master for a proof */
 };
 
 /* The next output, whose kind is one of enum peer_kind or enum publish_output_kind. False if there is none. */
@@ -136,6 +141,7 @@ struct publish_status {
 	uint64_t term;            /* the greatest that was heard of */
 	uint8_t root[STORE_DIGEST];
 	size_t n_records;
+	nsec_t timeout;   /* with the grace and the slowness */
 	nsec_t heard;     /* when the publisher was heard last; 0: never */
 	nsec_t confirmed; /* when the table was the announced one last; 0: never */
 	bool fetching;

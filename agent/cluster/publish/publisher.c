@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
@@ -12,6 +13,9 @@
 #include "agent/cluster/publish/delivery.h"
 
 #define SPREAD_PER_NODE (10 * NSEC_PER_MSEC)
+/* A cluster gets the part of its spread beyond that of 100 nodes as its grace, up to a limit. */
+#define SPREAD_OF_FEW (100 * SPREAD_PER_NODE)
+#define GRACE_MAX (30 * NSEC_PER_SEC)
 
 struct publisher {
 	const struct config *config;
@@ -128,6 +132,8 @@ static void drain(struct publisher *p)
 	while (publish_pop(p->publish, &o))
 		take_output(p, &o);
 	p->draining = false;
+	publish_set_grace(p->publish,
+		MIN(MAX(publisher_spread(p), SPREAD_OF_FEW) - SPREAD_OF_FEW, GRACE_MAX));
 	timer_at(p->timer, publish_deadline(p->publish));
 }
 
@@ -182,13 +188,15 @@ nsec_t publisher_spread(const struct publisher *p)
 	return liveness_count_all(cluster_liveness(p->cluster)) * SPREAD_PER_NODE;
 }
 
-bool publisher_lead(struct publisher *p, const struct vip_table *table)
+bool publisher_lead(struct publisher *p, nsec_t proved, nsec_t slowness,
+	const struct vip_table *table)
 {
 	bool use = true;
 
 	if (!p->publish)
 		return true;
-	use = publish_lead(p->publish, now_ns(), table);
+	publish_set_slowness(p->publish, slowness);
+	use = publish_lead(p->publish, now_ns(), proved, table);
 	drain(p);
 	return use;
 }
@@ -201,10 +209,10 @@ void publisher_stop_leading(struct publisher *p)
 	drain(p);
 }
 
-void publisher_polled(struct publisher *p)
+void publisher_polled(struct publisher *p, nsec_t at)
 {
 	if (p->publish)
-		publish_polled(p->publish, now_ns());
+		publish_polled(p->publish, at);
 }
 
 /* ---- configuration and overlay ---- */

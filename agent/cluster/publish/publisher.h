@@ -18,7 +18,7 @@ struct publisher_handler {
 	void (*table)(void *userdata, struct vip_table *table);
 	/* The publisher has announced that it is still the same. */
 	void (*confirmed)(void *userdata);
-	/* Ask the own master again, or call publisher_lead() at once. */
+	/* Ask the own master for a proof. */
 	void (*lead)(void *userdata);
 	void *userdata;
 };
@@ -32,9 +32,10 @@ struct publisher *publisher_free(struct publisher *p); /* takes NULL; returns NU
 void publisher_update(struct publisher *p);
 
 /* As publish_lead() and its like. */
-bool publisher_lead(struct publisher *p, const struct vip_table *table);
+bool publisher_lead(struct publisher *p, nsec_t proved, nsec_t slowness,
+	const struct vip_table *table);
 void publisher_stop_leading(struct publisher *p);
-void publisher_polled(struct publisher *p);
+void publisher_polled(struct publisher *p, nsec_t at);
 
 /* Of the table that the handler got last. This node may already hold a later one. */
 struct version publisher_delivered(const struct publisher *p);

@@ -94,6 +94,8 @@ static void code_message(struct codec *c, struct message *m)
 		code_digest(c, m->root);
 		code_u32(c, &m->beat);
 		code_u8(c, &m->flags);
+		if (c->in ? reader_left(c->in) >= sizeof(m->slowness_ms) : m->slowness_ms > 0)
+			code_u32(c, &m->slowness_ms);
 		break;
 	case PUBLISH_DELTA:
 		code_version(c, &m->version);

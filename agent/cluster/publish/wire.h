@@ -8,7 +8,7 @@
  *	ROOT		16 bytes, see store.h
  *
  *	by multicast, from the publisher
- *	ANNOUNCE	VERSION ROOT beat (4) flags (1)
+ *	ANNOUNCE	VERSION ROOT beat (4) flags (1) [slowness (4)]
  *	DELTA		VERSION ROOT ROOT-before beat (4) part (1) parts (1) changes
  *
  *	to a neighbour, as a request
@@ -23,7 +23,8 @@
  *
  * `beat` counts a publisher's messages within a term. `silence` says for how many milliseconds the sender has not
  * heard the publisher of that version; UINT32_MAX if it does not count on it. A summary has no digests if `same` says
- * that the asker has that root already. Receivers ignore additional bytes at the end of a message without a part of
+ * that the asker has that root already. `slowness` says how many milliseconds the publisher's master takes for its state.
+ * Receivers ignore additional bytes at the end of a message without a part of
  * variable length, so that later versions can add fields.
  *
  * Nodes with different formats do not understand each other. Each counts the other's messages as malformed, and polls
@@ -71,7 +72,7 @@ struct message {
 	enum publish_kind kind;
 	struct version version;
 	uint8_t root[STORE_DIGEST], before[STORE_DIGEST];
-	uint32_t beat, nonce, skip, silence_ms;
+	uint32_t beat, nonce, skip, silence_ms, slowness_ms;
 	uint8_t flags, part, n_parts, same;
 	const uint8_t *buckets, *digests;
 	const uint8_t *rest; /* DELTA: changes. BODY: runs */

@@ -54,6 +54,7 @@ struct haproxy_report {
 	bool runs; /* HAProxy, whatever the outcome */
 	bool reloaded;
 	enum reload_reason reason; /* if so */
+	size_t n_old;              /* HAProxy had so many old processes before that reload. */
 	bool thorough;
 	size_t n_commands; /* through the runtime socket */
 	char *error;       /* of HAPROXY_FAILED: what HAProxy or the system says */
@@ -83,6 +84,9 @@ bool haproxy_needs_abstract_hop(const struct haproxy_settings *settings);
 bool haproxy_port_is_taken(const char *address, int port);
 /* Whether this port is free, or HAProxy has it. */
 bool haproxy_can_have(const struct haproxy_settings *settings, const char *address, int port);
+/* Returns whether the pool must run without its port for statistics, because another program has it. A version that is
+ * `in_force` without the port stays so, or HAProxy would take the port while that program restarts. */
+bool haproxy_lacks_stats(const struct haproxy_settings *settings, const struct pool *pool, bool in_force);
 /* Which port of the pool somebody else has; NULL: none. Caller frees. */
 char *haproxy_check_ports(const struct haproxy_settings *settings, const struct pool *pool);
 /* An error if the pool would take the port of a server while that is stopped: it might not start again. Caller frees. */

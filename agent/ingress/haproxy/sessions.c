@@ -27,6 +27,7 @@ struct count {
 	struct server *list;
 	/* The count is complete: all processes have answered, or HAProxy does not run. */
 	bool whole;
+	nsec_t began;
 };
 
 struct sessions {
@@ -120,7 +121,7 @@ static void take_fresh(struct sessions *s)
 	s->fresh = (struct count){0};
 }
 
-void sessions_renew(struct sessions *s)
+nsec_t sessions_renew(struct sessions *s)
 {
 	if (s->counting && pthread_tryjoin_np(s->thread, NULL) == 0) {
 		s->counting = false;
@@ -128,10 +129,14 @@ void sessions_renew(struct sessions *s)
 	}
 	for (size_t i = 0; i < s->known.n; i++)
 		s->known.list[i].taken = false;
-	if (!s->counting && access(s->master, F_OK) == 0)
+	if (!s->counting && access(s->master, F_OK) == 0) {
+		s->fresh.began = now_ns();
 		s->counting = pthread_create(&s->thread, NULL, count_all, s) == 0;
-	else if (!s->counting)
+	} else if (!s->counting) {
 		s->known.n = 0;
+		s->known.began = now_ns();
+	}
+	return s->known.began;
 }
 
 uint32_t sessions_take(struct sessions *s, const struct ip_addr *address, uint16_t port)

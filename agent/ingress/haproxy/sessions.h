@@ -4,6 +4,7 @@
  * How many requests and connections this node's HAProxy has under way at each server, in all its processes. They pass no VIP, so
  * IPVS does not count them. A thread asks, so that the loop never waits for HAProxy.
  */
+#include "agent/base/util.h"
 #include "ipvs/model.h"
 
 struct sessions;
@@ -12,8 +13,9 @@ struct sessions;
 struct sessions *sessions_new(const char *master);
 struct sessions *sessions_free(struct sessions *s); /* takes NULL; returns NULL */
 
-/* Takes over the count that the previous call started, if it has ended, and then starts a new count. */
-void sessions_renew(struct sessions *s);
+/* Takes over the count that the previous call started, if it has ended, and then starts a new count. Returns when the
+ * count began that sessions_take() now uses; 0 if there is none yet. */
+nsec_t sessions_renew(struct sessions *s);
 /* Returns the number of a server's sessions. Further calls for that server return 0 until sessions_renew(), so a server
  * of several VIPs counts only once. */
 uint32_t sessions_take(struct sessions *s, const struct ip_addr *address, uint16_t port);

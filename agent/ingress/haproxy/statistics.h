@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * What this node's HAProxy counts, per backend of a pool. It is asked every few seconds, by a socket that never makes
+ * What this node's HAProxy counts, per backend of a pool and per server. It is asked every few seconds, by a socket that never makes
  * the loop wait.
  */
 #include <stdbool.h>
@@ -9,8 +9,16 @@
 #include <stdint.h>
 #include <systemd/sd-event.h>
 
+#include "agent/ingress/haproxy/answer_window.h"
 #include "agent/ingress/haproxy/guard.h"
 #include "agent/ingress/haproxy/slots.h"
+
+struct server_statistics {
+	char name[32]; /* HAProxy calls the server so, as in "service1-2". */
+	struct ip_addr address;
+	uint16_t port;
+	struct answer_window answers;
+};
 
 struct backend_statistics {
 	char *pool, *backend;
@@ -25,6 +33,9 @@ struct backend_statistics {
 	} run;
 	/* A backend with a login has this run instead. An answer of 4xx does not end it, since HAProxy counts its own 401. */
 	struct error_run run_with_login;
+	/* These are the servers that speak HTTP and are not switched off. */
+	size_t n_listed;
+	struct server_statistics *listed;
 };
 
 /* Backends that are shown; the others are left out. */

@@ -86,6 +86,8 @@ static bool beats(const struct routing_claim *c, const struct routing_claim *oth
 
 	if (c->by_pattern && strcmp(c->owner, other->owner) != 0)
 		return false;
+	if (c->verdict.yields != other->verdict.yields)
+		return other->verdict.yields;
 	if (strcmp(c->owner, other->owner) != 0 || (!c->router && !other->router))
 		return longer || (is_open(c) && !is_open(other));
 	if (priority_of(c) != priority_of(other))

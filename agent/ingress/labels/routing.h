@@ -7,7 +7,7 @@
  *
  * A router that the pool may not publish still wins its requests, and no application gets them. Otherwise the router of
  * the whole site would serve the pages that it protects. This holds only on hosts where its owner publishes something.
- * Pure.
+ * The exception is a router that only adds a condition, such as a header (router_judge()). Pure.
  */
 #include <stddef.h>
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/pool/report.h"
 
+#include <inttypes.h>
+
 #include "agent/base/items.h"
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
@@ -163,6 +165,14 @@ struct site_certificate site_certificate_read(json_object *json)
 		.redirects = read_flag(json, "redirects")};
 }
 
+struct server_errors server_errors_read(json_object *json)
+{
+	return (struct server_errors){text_at(json, "backend"), text_at(json, "server"),
+		text_at(json, "host"),
+		json_object_get_uint64(read_member(json, "errors", json_type_int)),
+		json_object_get_uint64(read_member(json, "answers", json_type_int))};
+}
+
 static struct pool_faults read_faults(json_object *json)
 {
 	return (struct pool_faults){
@@ -201,6 +211,8 @@ struct pool_report pool_report_read(json_object *json)
 		.next = json_object_get_uint64(next),
 		.error = read_text(json, "error"),
 		.ports = read_map(json, "ports"),
+		.taken_stats_port =
+			json_object_get_int(read_member(json, "taken_stats_port", json_type_int)),
 		.offline = read_flag(json, "offline"),
 		.copies = read_map(json, "copies"),
 		.faults = read_faults(json),
@@ -213,6 +225,7 @@ struct pool_report pool_report_read(json_object *json)
 		.no_carrier = read_flag(json, "no_carrier"),
 		.no_gateway = read_flag(json, "no_gateway"),
 		.only_errors = read_map(json, "only_errors"),
+		.server_errors = read_member(json, "server_errors", json_type_array),
 		.has_clients_since = clients_since != NULL,
 		.clients_since = json_object_get_uint64(clients_since)};
 
@@ -313,6 +326,13 @@ char *pool_report_outage(const struct pool_report *p, const char *node)
 			node, json_object_get_string(why));
 	}
 	return NULL;
+}
+
+char *server_errors_say(const struct server_errors *e, const char *node)
+{
+	return xasprintf("%s (%s) gave 5xx for %" PRIu64 " of %" PRIu64
+			 " requests to %s in the last 5 min, by HAProxy on %s",
+		e->host, e->server, e->n_errors, e->n_answers, e->backend, node);
 }
 
 const char *pool_report_lack(const struct pool_report *p, const char *file)
@@ -430,6 +450,18 @@ json_object *site_certificate_write(const struct site_certificate *c)
 	return o;
 }
 
+json_object *server_errors_write(const struct server_errors *e)
+{
+	json_object *o = json_object_new_object();
+
+	write_text(o, "backend", e->backend);
+	write_text(o, "server", e->server);
+	write_text(o, "host", e->host);
+	json_object_object_add(o, "errors", json_object_new_uint64(e->n_errors));
+	json_object_object_add(o, "answers", json_object_new_uint64(e->n_answers));
+	return o;
+}
+
 static void write_state(json_object *to, enum serving serving, bool leaves)
 {
 	enum pool_state state = leaves ? POOL_STATE_LEAVES : servings[serving].state;
@@ -483,6 +515,9 @@ json_object *pool_report_write(const struct pool_report *p)
 	/* Unlike the other members, "error" and "ports" are sent as null if they have no value. */
 	json_object_object_add(o, "error", p->error ? json_object_new_string(p->error) : NULL);
 	json_object_object_add(o, "ports", json_object_get(p->ports));
+	if (p->taken_stats_port)
+		json_object_object_add(
+			o, "taken_stats_port", json_object_new_int(p->taken_stats_port));
 	write_flag(o, "offline", p->offline);
 	write_shared(o, "copies", p->copies);
 	write_faults(o, p->faults);
@@ -498,6 +533,7 @@ json_object *pool_report_write(const struct pool_report *p)
 	write_flag(o, "no_carrier", p->no_carrier);
 	write_flag(o, "no_gateway", p->no_gateway);
 	write_shared(o, "only_errors", p->only_errors);
+	write_shared(o, "server_errors", p->server_errors);
 	write_text(o, address_keys[0].error, p->hindrance);
 	if (p->has_clients_since)
 		json_object_object_add(
@@ -581,6 +617,7 @@ void report_shorten(json_object *json, size_t max)
 {
 	json_object *pools = json_object_object_get(json, "pools"), *pool;
 
+	drop_member(json, "server_errors", max);
 	drop_member(json, "sites", max);
 	drop_member(json, "copies", max);
 	while (strlen(json_object_to_json_string(json)) > max && (pool = find_longest(pools))) {

@@ -22,6 +22,8 @@
 #define REPORT_SITES_MAX 200
 /* The middle of the error "port 80 is that of pool NAME", for a port that another pool has. */
 #define POOL_PORT_TAKEN " is that of pool "
+/* The words for pool_report.taken_stats_port. They follow the name of a node, and take the port. */
+#define POOL_STATS_TAKEN "has no statistics and no health URL: it leaves port %d to another program"
 
 enum pool_state {
 	POOL_STATE_UNKNOWN, /* The report has a state that this release does not know. */
@@ -89,6 +91,19 @@ struct site_certificate site_certificate_read(json_object *json);
 /* Returns a value for the map pool_report.sites. The caller releases it. */
 json_object *site_certificate_write(const struct site_certificate *c);
 
+/* A node's HAProxy has got a status of 5xx from this server in the last five minutes. */
+struct server_errors {
+	const char *backend, *server; /* They look like "web" and "10.0.0.5:31000". */
+	const char *host;             /* People call the server's host by this name. */
+	uint64_t n_errors, n_answers; /* The answers include the errors. */
+};
+/* Reads an item of pool_report.server_errors, which must outlive the result. No text of the result is NULL. */
+struct server_errors server_errors_read(json_object *json);
+/* Returns such an item. The caller releases it. */
+json_object *server_errors_write(const struct server_errors *e);
+/* Returns a sentence without a full stop about what HAProxy on `node` has counted. Caller frees. */
+char *server_errors_say(const struct server_errors *e, const char *node);
+
 /* A pool can have two addresses of its own. These are their keys in the pool's document: "address" and "address6". */
 #define POOL_N_ADDRESSES 2
 extern const char *const pool_address_names[POOL_N_ADDRESSES];
@@ -124,6 +139,8 @@ struct pool_report {
 	uint64_t next;
 	const char *error;
 	json_object *ports; /* The port of each frontend: {"FRONTEND": 80}. */
+	/* The pool runs without this port for statistics, because another program has had it. It is 0 otherwise. */
+	int taken_stats_port;
 	/* Visitors cannot reach the node at the pool's address, or it is walled off from the servers. Such a node has the
 	 * rank "hangs", which 0.6.0 knows. */
 	bool offline;
@@ -146,6 +163,8 @@ struct pool_report {
 	bool no_gateway;
 	/* Backends whose servers are up, and whose requests all get a 5xx: {"NAME": true}. */
 	json_object *only_errors;
+	/* The servers with the most recent errors, for server_errors_read(). Releases up to 0.10.0 do not send them. */
+	json_object *server_errors;
 	/* Why the node should not have the pool's address. It is sent in place of addresses[0].error, and read as that. */
 	const char *hindrance;
 	/* When the first client came to either address, in ms since 1970. Releases up to 0.3.0 do not send it. */
@@ -195,8 +214,8 @@ struct node_report report_read(uint64_t node, json_object *json);
 void report_done(struct node_report *r);
 /* Returns a node's report as JSON, which shares the lists and maps of `r`. The caller releases the object. */
 json_object *report_write(const struct node_report *r);
-/* Shortens a report to at most `max` bytes of text. It removes "sites" and "copies" first, and then the lists of faults,
- * beginning with the pool whose report is longest. */
+/* Shortens a report to at most `max` bytes of text. It removes "server_errors", "sites" and "copies" first, and then the
+ * lists of faults, beginning with the pool whose report is longest. */
 void report_shorten(json_object *json, size_t max);
 /* Returns the part of a node's report about one pool. The result is valid as long as `r`, which may be NULL. */
 struct pool_report report_pool(const struct node_report *r, const char *pool);

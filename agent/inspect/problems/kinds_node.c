@@ -15,7 +15,7 @@ static void find_dns(const struct daemon *d, struct problems *to)
 	for (size_t i = 0; i < n; i++) {
 		const struct endpoint *e = &views[i].endpoint;
 
-		if (views[i].error)
+		if (views[i].error && !views[i].is_ceded)
 			problem_add(to, endpoint_format(&e->address, e->port, text),
 				"vipd cannot answer DNS queries on %s port %u",
 				ip_addr_format(&e->address, address), e->port)

@@ -108,6 +108,20 @@ static void find_failing_here(const struct daemon *d, struct problems *to)
 	}
 }
 
+static void find_taken_stats(const struct daemon *d, struct problems *to)
+{
+	size_t n;
+	const struct pool_count *pools = census_get(d->census, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const char *name = pools[i].name;
+		int port = report_pool(balancer_report(d->balancer), name).taken_stats_port;
+
+		if (port)
+			problem_add(to, name, "pool %s on this node " POOL_STATS_TAKEN, name, port);
+	}
+}
+
 static void find_addresses(const struct daemon *d, struct problems *to)
 {
 	const struct node_report *report = balancer_report(d->balancer);
@@ -229,6 +243,9 @@ const struct problem_kind kinds_of_pools[] = {
 		"it does not run a pool as it should",
 		"vipctl pool status NAME; systemctl status vipd-ingress; journalctl -u "
 		"vipd-ingress"},
+	{"pool-stats-port", "pools", SEVERITY_NOTE, 0, find_taken_stats,
+		"a pool runs without its port for statistics",
+		"if you need the port, free it; the pool opens it at its next change"},
 	{"pool-address", "pools", SEVERITY_WARNING, PROBLEM_TOLD, find_addresses,
 		"it cannot get an address of a pool", "vipctl pool status NAME"},
 	{"certificate-failing", "pools", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_certificates,

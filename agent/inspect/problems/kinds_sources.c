@@ -5,6 +5,19 @@
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/database.h"
 
+static void find_overdue(const struct mesos_source *mesos, struct problems *to)
+{
+	const nsec_t since = mesos_source_proved(mesos) ?: mesos->opened;
+	char age[32];
+
+	if (mesos_source_is_overdue(mesos))
+		problem_add(to, NULL,
+			"no leading master has answered for %s; VIPs stay as they are, and new "
+			"tasks "
+			"may be missing",
+			time_text((double)(now_ns() - since) / NSEC_PER_SEC, age));
+}
+
 static void find_lost(const struct daemon *d, struct problems *to)
 {
 	const struct mesos_source *mesos = &d->intake.mesos;
@@ -12,9 +25,12 @@ static void find_lost(const struct daemon *d, struct problems *to)
 	bool knows = mesos->source.knowledge != KNOWLEDGE_NONE, named;
 	struct problem *p;
 
-	if (!mesos->feed || publisher_mode(mesos->publisher) == PUBLISH_FOLLOWING ||
-		(knows && !s->error))
+	if (!mesos->feed || publisher_mode(mesos->publisher) == PUBLISH_FOLLOWING)
 		return;
+	if (knows && !s->error) {
+		find_overdue(mesos, to);
+		return;
+	}
 	named = !s->error || !s->url || strstr(s->error, s->url);
 	if (knows)
 		p = problem_add(to, NULL,
@@ -111,6 +127,21 @@ static void find_refused_logins(const struct daemon *d, struct problems *to)
 				to->arena, "the check of %s says: %s", r->name, r->problem);
 }
 
+/* This is only a note, because a cache may save nothing on purpose. */
+static void find_not_durable(const struct daemon *d, struct problems *to)
+{
+	size_t n;
+	AUTO_FREE struct check_result *list = services_checks(d->intake.services, &n);
+
+	for (const struct check_result *r = list; r < list + n; r++)
+		if (r->not_durable)
+			problem_add(to, r->name,
+				"the Redis master of service %s has replicas, but no append-only "
+				"file; after a crash it comes back empty or with an old snapshot, "
+				"and its replicas copy that",
+				r->name);
+}
+
 static void find_marathon(const struct daemon *d, struct problems *to)
 {
 	struct marathon_status s;
@@ -146,6 +177,10 @@ const struct problem_kind kinds_of_sources[] = {
 	{"check-login", "source", SEVERITY_WARNING, PROBLEM_TOLD, find_refused_logins,
 		"the check of a database cannot log in any more",
 		"correct the login before you restart the server or change its role"},
+	{"redis-not-durable", "source", SEVERITY_NOTE, PROBLEM_TOLD, find_not_durable,
+		"a crash of a Redis master would empty its replicas",
+		"unless it is only a cache, run CONFIG SET appendonly yes and CONFIG REWRITE on "
+		"each of its servers"},
 	{"marathon-lost", "marathon", SEVERITY_WARNING, PROBLEM_TOLD, find_marathon,
 		"no Marathon answers",
 		"check `marathon` in the configuration, and that one of them leads"},

@@ -69,6 +69,9 @@ struct vip_group {
 	struct problem all, by_verdict[_VERDICT_N];
 };
 
+/* The metrics name at most this many VIPs that are down. */
+#define DOWN_NAMED_MAX 100
+
 /* A tally counts VIPs as people do: the IPv4 and the IPv6 VIP of one name and port count once,
  * with the worse verdict. */
 struct vip_tally {
@@ -88,6 +91,12 @@ struct vip_tally {
 	/* In the remaining fields, the IPv4 and the IPv6 VIP of a name count separately. */
 	size_t each_by_verdict[_VERDICT_N], each_by_coarse[_VERDICT_N];
 	struct failure_counts failures;
+	/* These are the short names of the first VIPs of `down`. */
+	size_t n_down_names;
+	const char *down_names[DOWN_NAMED_MAX];
+	/* These count only the backends of VIPs that are not down. The alert about a VIP that is down stands for its own. */
+	struct failure_counts failures_apart;
+	size_t n_silent_apart;
 };
 
 struct problems {
@@ -132,6 +141,7 @@ json_object *problems_to_json(const struct problems *p);
 extern const struct problem_kind kinds_of_primaries[], kinds_of_vips[], kinds_of_sources[],
 	kinds_of_kernel[], kinds_of_cluster[], kinds_of_pools[], kinds_of_node[], kinds_of_link[],
 	kinds_of_routing[], kinds_of_shortages[], kinds_of_sites[], kinds_of_dcos[];
+extern const struct problem_kind kinds_of_missed[];
 
 /* Adds a problem whose text is a sentence without a full stop. `object` is NULL if the problem
  * concerns the whole node. The result is valid until the next problem is added. Texts that the

@@ -53,12 +53,15 @@ static void add_pool(void *userdata, const struct pool *p, uint64_t version)
 {
 	struct sites *s = userdata;
 	struct watched_pool fresh = {.served_at = now_ns()};
+	CLEANUP(left_out_done) struct left_out left_out = {0};
 
 	/* A pool that should run on 0 nodes was switched off on purpose, so its sites are not watched. */
 	if (p->count == 0)
 		return;
-	fresh.sites =
-		sites_list(s->pools.arena, p, s->d->intake.table, s->d->config->services_zone);
+	if (p->n_groups)
+		left_out = left_out_get(s->d);
+	fresh.sites = sites_list(
+		s->pools.arena, p, s->d->intake.table, s->d->config->services_zone, &left_out);
 	for (size_t i = 0; i < s->former.n; i++)
 		if (strcmp(s->former.list[i].sites.pool, p->name) == 0)
 			fresh.served_at = s->former.list[i].served_at;
@@ -121,6 +124,19 @@ static const struct site_node *list_nodes(
 
 /* ---- the standings ---- */
 
+/* Returns whether the site is closed in its pool, while another pool has servers for the name. */
+static bool is_served_elsewhere(const struct sites *s, const struct site *site)
+{
+	for (size_t i = 0; !site->targets && i < s->pools.n; i++) {
+		const struct pool_sites *other = &s->pools.list[i].sites;
+
+		for (size_t k = 0; k < other->n; k++)
+			if (other->list[k].targets && str_equal(other->list[k].name, site->name))
+				return true;
+	}
+	return false;
+}
+
 static void judge_pool(struct sites *s, struct watched_pool *p)
 {
 	const struct why_input vips = view_node(s->d, NULL);
@@ -132,7 +148,8 @@ static void judge_pool(struct sites *s, struct watched_pool *p)
 		p->served_at = now_ns();
 	in.may_be_moving = now_ns() < p->served_at + MOVE_TIME;
 	for (size_t i = 0; i < p->sites.n; i++)
-		*ARRAY_ADD(s->standings, s->n) = site_judge(&in, &p->sites.list[i]);
+		if (!is_served_elsewhere(s, &p->sites.list[i]))
+			*ARRAY_ADD(s->standings, s->n) = site_judge(&in, &p->sites.list[i]);
 }
 
 static int compare_standings(const void *first, const void *second)
@@ -213,7 +230,7 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 	if (strcmp(key, POOLS_REPORT) == 0)
 		s->reports_changed = true;
 	else
-		s->pools_changed |= pools_is_key(key);
+		s->pools_changed |= pools_is_key(key) || strcmp(key, LEFT_OUT_DOCUMENT) == 0;
 }
 
 void sites_table_changed(struct sites *s)

@@ -308,9 +308,17 @@ static struct fault check_site(const struct site_input *in, const struct site *s
 	return worse_of(sum_of(nodes), find_dead_end(in));
 }
 
+static struct fault check_closure(const struct site_input *in, const struct site *site)
+{
+	if (!site->closure || in->why_unsure)
+		return no_fault;
+	return (struct fault){site->targets ? VERDICT_DEGRADED : VERDICT_DOWN,
+		closure_say(in->texts, site->closure, in->now), site->closure->fix};
+}
+
 struct site_standing site_judge(const struct site_input *in, const struct site *site)
 {
-	const struct fault f = check_site(in, site);
+	const struct fault f = worse_of(check_closure(in, site), check_site(in, site));
 
 	return (struct site_standing){in->pool->pool, site, f.verdict, f.text, f.fix, f.culprits};
 }

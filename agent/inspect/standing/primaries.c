@@ -5,6 +5,10 @@
 
 #define SEVERAL "several-primaries"
 #define PROMOTE "Promote a standby only when the old primary has stopped"
+/* No advice names a server to promote, because vipd does not know which has the newest data. */
+#define RECOVER                                                                                 \
+	"start it with its latest data, as by mounting its volume; or stop it and promote the " \
+	"standby that has the most"
 
 _Static_assert(HOSTS_STALE_AFTER / NSEC_PER_SEC == 30, "the words name this time");
 _Static_assert(PRIMARY_WAIT / NSEC_PER_SEC == 30, "and this one");
@@ -34,8 +38,8 @@ const char *why_primary_bar(enum primary_standing standing)
 	if (standing == STANDING_RESTARTED)
 		return "became a primary by a restart or while its check failed, or was one beside "
 		       "the holder for a minute";
-	if (standing == STANDING_OTHER_DATABASE)
-		return "came back with another database, which may be empty";
+	if (standing == STANDING_LACKS_DATA)
+		return "came back with older data or another database, which may be empty";
 	return NULL;
 }
 
@@ -49,6 +53,17 @@ static const struct primary_words *words_of(
 	const struct primary_report *r, const struct primary_server *s)
 {
 	return &notes_or_none(backend_of(r, s)->notes)->primary;
+}
+
+static bool lacks_data(const struct primary_report *r, const struct primary_server *s)
+{
+	return s && words_of(r, s)->data == DATA_LACKING;
+}
+
+/* Returns whether an operator could go on with the server `other` in place of the holder. */
+static bool has_fallback(const struct primary_report *r)
+{
+	return r->outcome.other && !lacks_data(r, r->outcome.other);
 }
 
 /* Returns a sentence that quotes the output of the server's health check, or NULL if there is no output. The caller
@@ -102,6 +117,12 @@ static struct primary_trouble describe_doubled(const struct trouble_context *t)
 	bool is_here = holder && node_owns(t->in->node, &backend_of(t->r, holder)->agent);
 	const char *bar = why_primary_bar(standing_of_other(t));
 
+	if (lacks_data(t->r, t->r->outcome.other))
+		return (struct primary_trouble){SEVERAL,
+			xasprintf("has several primaries: %s keeps the name, and %s passes its "
+				  "check, too. That one %s",
+				t->holder, t->other, why_primary_bar(STANDING_LACKS_DATA)),
+			xasprintf("rebuild %s as a standby", t->other)};
 	if (!bar && holder && (holder->unwatched || (t->r->view.cut_off && !is_here)))
 		return (struct primary_trouble){SEVERAL,
 			xasprintf("may have several primaries: %s passes its check, and %s keeps "
@@ -153,11 +174,8 @@ static struct primary_trouble describe_untaken(const struct trouble_context *t)
 
 static const char *how_to_revive(const struct trouble_context *t)
 {
-	const struct primary_server *holder = t->r->outcome.holder;
-
-	if (holder && words_of(t->r, holder)->standby)
-		return "promote the server with the newest data, perhaps";
-	return *t->holder && !holder ? "start and offer the primary" : "start the primary";
+	return *t->holder && !t->r->outcome.holder ? "start and offer the primary"
+						   : "start the primary";
 }
 
 #define OPEN_PORT "open the overlay's port (by default 61420) in its firewall"
@@ -189,6 +207,20 @@ static struct primary_trouble describe_unchecked_host(const struct trouble_conte
 		xasprintf("start vipd on %s. " PROMOTE, host)};
 }
 
+static struct primary_trouble describe_unchecked_restart(const struct trouble_context *t)
+{
+	char host[HOST_STRLEN];
+
+	liveness_name(t->in->liveness, &backend_of(t->r, t->r->outcome.holder)->agent, 0, host);
+	return (struct primary_trouble){"primary-missing",
+		xasprintf("refuses new connections: its primary %s has restarted without its vipd, "
+			  "and may lack data. No standby streams from it yet",
+			t->holder),
+		xasprintf("start vipd on %s, which checks the data. If you know that the server "
+			  "has all of it, run %s",
+			host, t->command)};
+}
+
 /* Explains why a VIP has no usable primary, and what to do. If the last primary still listens and has passed its
  * check before, no promotion is suggested: the primary may be healthy, and there would then be two. */
 static struct primary_trouble describe_missing(const struct trouble_context *t)
@@ -208,8 +240,8 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 		trouble.fix = xasprintf("vipctl undrain %s; or stop it, and promote a standby%s%s",
 			drain && !drain->address.family ? ip_addr_format(&b->agent, node)
 							: t->holder,
-			*t->other ? "; or go on with a barred server's data: " : "",
-			*t->other ? t->command : "");
+			has_fallback(t->r) ? "; or go on with a barred server's data: " : "",
+			has_fallback(t->r) ? t->command : "");
 	} else if (b && is_on_host_that_left(t, b)) {
 		trouble.text = xasprintf("refuses new connections: the host of its primary %s has "
 					 "left, so another machine may have that address",
@@ -218,6 +250,15 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 			xstrdup("bring that host back with its vipd, or " OPEN_PORT ". " PROMOTE);
 	} else if (awaits_its_vipd(t->r, holder)) {
 		trouble = describe_unchecked_host(t);
+	} else if (holder && holder->passes && primary_awaits_standby(t->r->record, &t->r->view)) {
+		trouble = describe_unchecked_restart(t);
+	} else if (lacks_data(t->r, holder)) {
+		trouble.text =
+			xasprintf("has no primary, so connections are refused: the primary %s %s",
+				t->holder, why_primary_bar(STANDING_LACKS_DATA));
+		trouble.fix =
+			xstrdup(RECOVER ". If you have restored it on purpose, make it writable; "
+					"vipctl status then says how to give it the name");
 	} else if (loopback) {
 		trouble.text = xasprintf("refuses connections: its primary %s listens on %s only",
 			t->holder, loopback);
@@ -232,12 +273,20 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 			xstrdup("remove the cause of that failure, which vipctl primary shows. The "
 				"server may be well, and keeps its open connections");
 		trouble.quote = quote_check(t, holder);
-	} else if (holder && (holder->closed || words_of(t->r, holder)->standby)) {
-		trouble.text =
-			xasprintf("has no primary, so connections are refused: the primary %s %s",
-				t->holder, holder->closed ? "has stopped" : "is a standby now");
-		trouble.fix = xasprintf(
-			"%s %s%s", how_to_revive(t), t->holder, holder->closed ? ". " PROMOTE : "");
+	} else if (holder && holder->closed) {
+		trouble.text = xasprintf(
+			"has no primary, so connections are refused: the primary %s has stopped",
+			t->holder);
+		trouble.fix = xasprintf("start the primary %s. " PROMOTE, t->holder);
+	} else if (holder && words_of(t->r, holder)->standby) {
+		trouble.text = xasprintf("has no primary, so connections are refused: the primary "
+					 "%s is a standby now",
+			t->holder);
+		trouble.fix =
+			xasprintf("promote the server with the newest data. Compare the servers "
+				  "first: if %s has restarted, it may be empty or have older data. "
+				  "vipctl primary %s shows what each check says",
+				t->holder, t->name);
 	} else {
 		trouble.text = xstrdup("has no primary, so connections are refused: no server "
 				       "listens on a living host and passes its check");
@@ -248,25 +297,22 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 	return trouble;
 }
 
-/* Returns the fix for a primary that has come back with another database. The caller frees it. */
-static char *fix_other_database(const struct trouble_context *t)
+/* Returns the fix for a primary that has come back without its data. The caller frees it. */
+static char *fix_missing_data(const struct trouble_context *t)
 {
+	const struct primary_server *barred = t->r->outcome.other;
 	const struct primary_server *copy = primary_find_database(t->r->record, &t->r->view);
-	char standby[HOST_STRLEN];
 
-	if (t->r->outcome.other->system_id == t->r->record->database.system_id)
-		return xasprintf(
-			"its former database is back. If no other server was promoted, run %s",
+	if (primary_has_data(t->r->record, &t->r->view, barred))
+		return xasprintf("its former data is back. If no other server was promoted, run %s",
 			t->command);
-	if (!copy)
-		return xasprintf("no server shows the former database now. Start one that has it; "
-				 "or, to go on with the new one, run %s",
+	if (!copy || copy->system_id == barred->system_id)
+		return xasprintf(RECOVER ". If you have restored it or made it anew on purpose, "
+					 "run %s, and rebuild the standbys",
 			t->command);
-	liveness_name(t->in->liveness, &copy->id.address, copy->id.port, standby);
-	return xasprintf("start it with its former data, as by mounting its volume; or stop it and "
-			 "promote %s. If you have made the database anew on purpose, also by "
-			 "pg_upgrade, run %s",
-		standby, t->command);
+	return xasprintf(RECOVER
+		". If you have made the database anew on purpose, also by pg_upgrade, run %s",
+		t->command);
 }
 
 static struct primary_trouble describe_barred(const struct trouble_context *t)
@@ -276,11 +322,16 @@ static struct primary_trouble describe_barred(const struct trouble_context *t)
 		xasprintf("refuses connections: only %s passes its check, and that server %s",
 			t->other, why_primary_bar(standing_of_other(t)))};
 
-	if (standing_of_other(t) == STANDING_OTHER_DATABASE)
-		trouble.fix = fix_other_database(t);
+	if (standing_of_other(t) == STANDING_LACKS_DATA)
+		trouble.fix = fix_missing_data(t);
+	else if (lacks_data(t->r, t->r->outcome.other))
+		trouble.fix = xasprintf("bring the primary%s%s back, or stop it and promote the "
+					"standby that has the most; then rebuild %s as a standby",
+			*t->holder ? " " : "", t->holder, t->other);
 	else if (holder && words_of(t->r, holder)->standby)
-		trouble.fix = xasprintf("%s had the name last, and is a standby now. If %s has all "
-					"its writes, run %s; otherwise promote it again",
+		trouble.fix = xasprintf(
+			"%s had the name last, and is a standby now. If %s has all "
+			"its writes, run %s; otherwise promote the server with the newest data",
 			t->holder, t->other, t->command);
 	else if (!holder && *t->holder)
 		trouble.fix =
@@ -302,8 +353,10 @@ static struct primary_trouble describe_behind(const struct trouble_context *t, c
 		xasprintf("has a standby that does not follow its primary: %s misses the writes of "
 			  "%s, and gets no reads",
 			server, t->holder),
-		xasprintf("let it replicate from %s; its log says why it does not. A former "
-			  "primary needs a rewind or a new copy first",
+		xasprintf("let it replicate from %s; its log says why it does not. If it only "
+			  "lags, end what holds it up, such as a backup's lock. A former primary "
+			  "needs a rewind or a new copy first. But if the primary was restored, "
+			  "the standby may have the newer data",
 			t->holder),
 		.is_warning = true};
 }
@@ -345,7 +398,7 @@ static struct primary_trouble describe_warning(const struct trouble_context *t)
 			return with_quote(t, s, describe_full_standby(server));
 		if (words_of(t->r, s)->unclear)
 			return with_quote(t, s, describe_unclear(t, server));
-		if (words_of(t->r, s)->behind)
+		if (words_of(t->r, s)->behind || (s != t->r->outcome.holder && lacks_data(t->r, s)))
 			return describe_behind(t, server);
 	}
 	return (struct primary_trouble){0};
@@ -380,12 +433,13 @@ static struct primary_trouble describe(const struct trouble_context *t)
 		return (struct primary_trouble){"primary-missing",
 			xasprintf("has no primary on a living host, so connections wait for %s",
 				t->holder),
-			o->other ? xasprintf("bring its host back. To go on with %s without its "
-					     "writes, run %s",
-					   t->other, t->command)
-				 : xstrdup("bring its host back. If that runs, " OPEN_PORT
-					   ": within ten minutes the name refuses new "
-					   "connections. " PROMOTE)};
+			has_fallback(t->r)
+				? xasprintf("bring its host back. To go on with %s without its "
+					    "writes, run %s",
+					  t->other, t->command)
+				: xstrdup("bring its host back. If that runs, " OPEN_PORT
+					  ": within ten minutes the name refuses new "
+					  "connections. " PROMOTE)};
 	switch (o->state) {
 	case PRIMARY_SERVED:
 		if (o->holder && !o->holder->unwatched && words_of(t->r, o->holder)->full)
@@ -426,6 +480,24 @@ static struct primary_trouble describe(const struct trouble_context *t)
 	return (struct primary_trouble){0};
 }
 
+/* While the name has no working primary, adds to the fix each standby that is known to lack writes. */
+static void warn_of_standbys(const struct trouble_context *t, struct primary_trouble *trouble)
+{
+	const struct primary_view *v = &t->r->view;
+	char server[HOST_STRLEN];
+
+	for (const struct primary_server *s = v->servers; s < v->servers + v->n; s++)
+		if (s != t->r->outcome.holder && !s->passes &&
+			(words_of(t->r, s)->behind || lacks_data(t->r, s))) {
+			AUTO_FREE char *plain = trouble->fix;
+
+			trouble->fix = xasprintf("%s. %s lacks writes, perhaps of many minutes: "
+						 "promoting it loses them",
+				plain,
+				liveness_name(t->in->liveness, &s->id.address, s->id.port, server));
+		}
+}
+
 struct primary_trouble why_primary_trouble(
 	const struct why_input *in, const struct primary_report *r)
 {
@@ -433,6 +505,7 @@ struct primary_trouble why_primary_trouble(
 	const struct primary_entry *last = primary_holder(r->record, &r->view);
 	AUTO_FREE char *name = view_vip_short_text(r->vip), *command = NULL;
 	struct trouble_context t = {.in = in, .r = r, .name = name};
+	struct primary_trouble trouble;
 
 	if (last)
 		liveness_name(in->liveness, &last->server.address, last->server.port, t.holder);
@@ -440,7 +513,10 @@ struct primary_trouble why_primary_trouble(
 		liveness_name(in->liveness, &other->id.address, other->id.port, t.other);
 	command = format_command(&t, other ? other : holder);
 	t.command = command;
-	return describe(&t);
+	trouble = describe(&t);
+	if (str_equal(trouble.id, "primary-missing") || str_equal(trouble.id, "primary-replaced"))
+		warn_of_standbys(&t, &trouble);
+	return trouble;
 }
 
 /* ---- VIPs for reading from a database ---- */
@@ -466,6 +542,10 @@ const char *why_primary_withholds(const struct why_input *in, const struct vip_b
 				return "it is a standby that may still follow a former primary";
 			if (w->replaced && s->weight)
 				return "it is a barred primary";
+			if (w->data == DATA_LACKING)
+				return "it lacks data that the primary has had";
+			if (w->data == DATA_UNCHECKED)
+				return "no check has seen its data since it has stopped";
 		}
 	return NULL;
 }

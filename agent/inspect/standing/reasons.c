@@ -23,6 +23,7 @@ enum circumstance {
 	/* The primary's port is closed, so promoting a standby makes no second primary. */
 	HOLDER_CLOSED = 1 << 12,
 	LAPSED = 1 << 13, /* The host answers without its vipd, and may be another machine. */
+	CRASHED = 1 << 14,
 };
 
 _Static_assert(OUTLIER_FAILURES == 5 && OUTLIER_HALT / NSEC_PER_SEC == 30, "the words name these");
@@ -50,6 +51,7 @@ static const struct reason_row rows[] = {
 	{REASON_REFUSED, 0, "unhealthy", "it is refused", "the backend is refused on"},
 	{REASON_NO_PRIMARY, RESTING | HOLDER_CLOSED, NULL, "it gets the name when you promote it"},
 	{REASON_NO_PRIMARY, RESTING, NULL, "it is a standby, and the VIP has no primary"},
+	{REASON_TASK, CRASHED, "unhealthy", "it has crashed", "an instance has crashed on"},
 	{REASON_TASK, KILLING | SERVICE, NULL, "it is out of service",
 		"an instance is out of service on", "none needed, unless it should serve"},
 	{REASON_TASK, KILLING, "stopping", "it is being killed", "a task is being killed on",
@@ -189,6 +191,7 @@ static unsigned int circumstances_of(const struct standing *s, size_t i)
 	return (s->holder_closed ? HOLDER_CLOSED : 0) |
 	       (s->backends[i].task_health == WEIGHT_KILLING ? KILLING : 0) |
 	       (s->backends[i].task_health == WEIGHT_NO_RESULT ? NO_RESULT : 0) |
+	       (notes_or_none(b->notes)->crashed ? CRASHED : 0) |
 	       (s->backends[i].use == USE_RESTING ? RESTING : 0) |
 	       (b->by_marathon ? BY_MARATHON : 0) | (b->remembered ? REMEMBERED : 0) |
 	       (b->unconfirmed ? UNCONFIRMED : 0) | (b->checked ? CHECKED : 0) |
@@ -215,7 +218,8 @@ const struct reason_row *reasons_find(const struct standing *s, size_t backend, 
 
 const char *reasons_target(const struct standing *s, size_t backend, uint32_t reasons)
 {
-	return find_row(reasons & -reasons, circumstances_of(s, backend) & (KILLING | NO_RESULT))
+	return find_row(
+		reasons & -reasons, circumstances_of(s, backend) & (KILLING | NO_RESULT | CRASHED))
 		->prometheus_state;
 }
 

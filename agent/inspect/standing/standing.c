@@ -285,7 +285,8 @@ static bool is_at_fault(const struct standing *s, size_t i)
 	const struct backend_standing *b = &s->backends[i];
 	const struct vip_backend *of = &s->vip->backends[i];
 
-	if (b->faults & REASONS_HOST || b->task_health == WEIGHT_KILLING ||
+	if (b->faults & REASONS_HOST ||
+		(b->task_health == WEIGHT_KILLING && !notes_or_none(of->notes)->crashed) ||
 		readiness_drained(s->in->readiness, of))
 		return false;
 	if (!options_or_none(of->options)->primary)

@@ -131,6 +131,9 @@ struct backend_words {
 	bool has_port_fault;
 };
 struct backend_words standing_backend_words(struct standing *s, size_t backend);
+/* Returns why the backend could not serve this node's clients, or NULL if it could. A drain is no such cause, and neither is
+ * the role of a backup or a standby. */
+const char *standing_unfit(struct standing *s, size_t backend);
 /* Returns a text such as "leaves requests from 10.0.0.5 unanswered; ...", if the backend fails only some clients, and
  * vipd suspects these clients rather than the backend. */
 const char *standing_excuse(struct standing *s, size_t backend);

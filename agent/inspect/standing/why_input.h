@@ -45,7 +45,7 @@ struct why_input {
 	bool followed;
 	/* The table comes from this address. AF_UNSPEC means that it is unknown. */
 	struct ip_addr publisher;
-	/* At this time, the table was last known to equal the published one. */
+	/* At this time, a master or the publisher has last shown that the tasks are current. */
 	nsec_t confirmed;
 	const struct vip_table *table; /* The table is NULL until the first one is built. */
 	/* Names get their addresses from these ranges. All zeros means names_default_range(). */
@@ -104,6 +104,7 @@ struct why_input {
 	/* vipd answers DNS queries at these sockets. */
 	const struct dns_listener_view *listeners;
 	size_t n_listeners;
+	bool gave_subsets; /* A caught look-up has got only some SRV records, and no sign of that. */
 	nsec_t now;
 };
 

@@ -68,6 +68,25 @@ static const char *loopback_fix(struct standing *s, const struct ip_addr *addres
 	return standing_printf(s, "%s", fix);
 }
 
+/* Returns the command that removes a crashed backend. */
+static const char *removal_of(struct standing *s, const struct vip_backend *b)
+{
+	const struct origin_parts container = origin_split(b->notes->origin.instance);
+	const struct service_key *key = &s->vip->key;
+	char vip[ENDPOINT_STRLEN], address[IP_ADDR_STRLEN];
+	bool elsewhere = options_or_none(b->options)->elsewhere;
+
+	if (container.n_id)
+		return standing_printf(
+			s, "docker rm -f %.*s (or podman rm)", (int)container.n_id, container.id);
+	return standing_printf(s, "vipctl withdraw %s --port=%u%s%s%s",
+		s->vip->name ? standing_printf(s, "%s:%u", s->vip->name, key->port)
+			     : endpoint_format(&key->address, key->port, vip),
+		b->port, key->protocol == IPPROTO_UDP ? " --protocol=udp" : "",
+		elsewhere ? " --address=" : "",
+		elsewhere ? ip_addr_format(&b->address, address) : "");
+}
+
 static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
 {
 	const struct why_input *in = s->in;
@@ -82,6 +101,12 @@ static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
 		said = c.row.text = why_refusal_text(in, (enum refusal)b->refused);
 		c.text_has_details = true;
 		c.row.fix = why_refusal_fix(in, (enum refusal)b->refused);
+	} else if (reasons & REASON_TASK && notes_or_none(b->notes)->crashed) {
+		said = b->notes->origin.objection;
+		c.row.fix = standing_printf(s,
+			"read its log, and start it again. If it is no longer needed, run on its "
+			"host: %s",
+			removal_of(s, b));
 	} else if (reasons & REASON_TASK && (said = why_primary_withholds(in, b))) {
 		c.row.text = said;
 		c.text_has_details = true;
@@ -123,7 +148,9 @@ static const char *state_of(const struct standing *s, size_t i, enum backend_sta
 
 	if (s->backends[i].use == USE_RESTING && options_or_none(b->options)->primary)
 		return "standby";
-	if (task == WEIGHT_UNHEALTHY)
+	if (notes_or_none(b->notes)->crashed)
+		ordered = BACKEND_CLOSED;
+	else if (task == WEIGHT_UNHEALTHY)
 		ordered = BACKEND_UNHEALTHY;
 	else if (task == WEIGHT_NO_RESULT)
 		ordered = BACKEND_UNCHECKED;
@@ -231,6 +258,26 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 	else if (!b->weight && !w.resting)
 		w.resting = resting_word(reasons);
 	return w;
+}
+
+const char *standing_unfit(struct standing *s, size_t backend)
+{
+	const struct vip_backend *b = &s->vip->backends[backend];
+	const struct ruling *r = &s->judgement->backends[backend];
+	const uint32_t of_standby = REASON_NO_PRIMARY | REASON_TASK | REASON_CHECK_FAILS;
+	uint32_t faults = s->backends[backend].faults & ~(REASON_DRAINED | REASON_FORCED_OUT);
+
+	if (s->obstacle)
+		return s->obstacle;
+	/* Beside a primary, the judge calls every other server a standby, even a broken one. */
+	if (notes_or_none(b->notes)->primary.standby)
+		faults &= ~of_standby;
+	else if (!faults && r->reasons & REASON_STANDBY)
+		return "its check says neither that it is the primary nor that it is a standby";
+	if (!faults)
+		return NULL;
+	return faults == s->backends[backend].faults ? standing_backend_words(s, backend).text
+						     : cause_of(s, backend, faults).row.text;
 }
 
 /* ---- a VIP ---- */

@@ -54,16 +54,16 @@ void figures_source(const struct daemon *d, struct figures to)
 	bool follows = publisher_mode(d->intake.mesos.publisher) == PUBLISH_FOLLOWING;
 	/* Without masters there is no request that could fail. */
 	bool is_told = follows || !d->intake.mesos.feed;
-	struct publish_status published = {.confirmed = now_ns()};
+	const nsec_t proved =
+		d->intake.mesos.feed ? mesos_source_proved(&d->intake.mesos) : now_ns();
+	bool answers = !s->error && proved && !mesos_source_is_overdue(&d->intake.mesos);
 
-	if (follows)
-		publisher_status(d->intake.mesos.publisher, &published);
 	const struct figure list[] = {
-		{"ok", "vipd_source_up", is_told || (!s->error && s->n_documents > 0),
-			"1 if the last request to the source returned a document, or a publisher "
-			"is followed.",
+		{"ok", "vipd_source_up", is_told || answers,
+			"1 if the source has answered the last request in time, or a publisher is "
+			"followed.",
 			FIGURE_BOOL},
-		{"age", "vipd_source_age_seconds", is_told ? published.confirmed : s->last_success,
+		{"age", "vipd_source_age_seconds", proved,
 			"Time since the table was confirmed by the source or publisher; -1: never.",
 			FIGURE_SINCE},
 		{"polls", "vipd_source_polls_total", s->n_polls, "Requests to the source."},

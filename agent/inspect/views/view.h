@@ -14,6 +14,7 @@
 #include "agent/inspect/problems/survey.h"
 #include "agent/inspect/standing/standing.h"
 #include "agent/inspect/standing/why_input.h"
+#include "agent/inspect/why/query.h"
 #include "agent/inspect/why/why.h"
 
 /* The answer to one request. */
@@ -53,6 +54,9 @@ void view_flush(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 void view_resume(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+/* view_clients.c */
+void view_clients(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 /* view_doctor.c */
 void view_doctor(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
@@ -78,6 +82,10 @@ void view_give_primary(
 
 /* view_forget.c */
 void view_forget(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+/* view_gone.c */
+void view_gone(struct daemon *d, const struct control_request *request, struct control_reply *reply);
+void view_forget_gone(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 /* view_overlay.c */
 void view_nodes(
@@ -121,6 +129,11 @@ void view_stream_kernel(struct daemon *d, const struct control_request *request,
 
 /* view_problems.c */
 void view_problem_metrics(FILE *f, const struct daemon *d, const struct vip_tally *vips);
+
+/* Adds the keys of a VIP that a command of vipctl needs (view_brief.c). `q` is what was asked for, or NULL. */
+typedef void (*view_brief_t)(json_object *o, struct standing *s, const struct query *q);
+/* Returns NULL if `command` is NULL, or has no such form. */
+view_brief_t view_brief_form(const char *command);
 
 /* Parts that several views show (view_table.c). */
 /* `svc` is what the kernel has, NULL for nothing; `fresh`: with its connections. */

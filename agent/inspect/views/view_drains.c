@@ -178,6 +178,7 @@ static json_object *drained_view(
 	c.paths = census_blocked_paths(d->census, &c.n_paths);
 	readiness_each_drained(checker_readiness(d->checker), collect, &c);
 	put_int(o, "connections", c.n_connections);
+	put_bool(o, "counted", remaining_is_counted(d->remaining, drained));
 	json_object_object_add(o, "backends", c.list);
 	json_object_object_add(o, "not_answering", nodes_that(d, does_not_answer));
 	json_object_object_add(o, "silent", silent_hosts(d));
@@ -217,8 +218,11 @@ void view_drains(
 		for (size_t k = 0; node == MAINTENANCE_ORDERS && k < l.n; k++)
 			add_order(d, &l.list[k], list);
 		for (size_t k = 0; node != MAINTENANCE_ORDERS && k < l.n; k++) {
-			json_object *o = drained_view(d, &address, &l.list[k]);
+			json_object *o;
 
+			if (l.list[k].lingers)
+				continue;
+			o = drained_view(d, &address, &l.list[k]);
 			json_object_object_add(o, "leaving_pools",
 				l.list[k].address.family ? json_object_new_array()
 							 : leaving_pools(d, &reports, node));

@@ -113,11 +113,11 @@ static char *answer_why(struct daemon *d, const struct kernel_state *have, int e
 	in.audit_interval = d->config->audit_interval;
 	in.followed = publisher_mode(d->intake.mesos.publisher) == PUBLISH_FOLLOWING &&
 		      publisher_status(d->intake.mesos.publisher, &published);
-	if (in.followed) {
+	if (in.followed)
 		in.publisher = cluster_master_address(d->cluster, published.announced.node);
-		in.confirmed = published.confirmed;
-	}
+	in.confirmed = mesos_source_proved(&d->intake.mesos);
 	in.listeners = listeners = dns_listeners(d->dns, &in.n_listeners);
+	in.gave_subsets = dns_stats(d->dns).udp.n_subsets > 0;
 	in.trusted = true;
 	in.own_ports = checker_listeners(d->checker);
 	for (size_t i = 0; i < n_sysctls; i++)

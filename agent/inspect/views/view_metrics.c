@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
+#include "agent/base/items.h"
 #include "agent/base/version.h"
 #include "agent/ingress/acme/certificate.h"
 #include "agent/inspect/views/figures.h"
@@ -298,6 +299,20 @@ static void site_standings(FILE *f, const struct daemon *d)
 			verdict_text(list[i].verdict), NULL);
 }
 
+static void server_error_metrics(FILE *f, const struct daemon *d, const struct pool_count *pools, size_t n)
+{
+	static const char name[] = "vipd_pool_server_recent_5xx";
+
+	metrics_head(f, name, "gauge", "A server's answers with a status of 5xx in the last 5 minutes.");
+	for (size_t i = 0; i < n && i < d->config->metrics_max; i++)
+		FOR_ITEMS (item, report_pool(balancer_report(d->balancer), pools[i].name).server_errors) {
+			const struct server_errors e = server_errors_read(item);
+
+			metrics_sample(f, name, (double)e.n_errors, "pool", pools[i].name, "backend", e.backend,
+				"host", e.host, "server", e.server, NULL);
+		}
+}
+
 static void pool_metrics(FILE *f, const struct daemon *d)
 {
 	static const char nodes[] = "vipd_pool_nodes";
@@ -317,6 +332,7 @@ static void pool_metrics(FILE *f, const struct daemon *d)
 	const struct backend_statistics *list = statistics_get(d->haproxy, &n);
 
 	site_standings(f, d);
+	server_error_metrics(f, d, pools, n_pools);
 	metrics_head(f, nodes, "gauge", "Nodes that run the pool, as this node knows.");
 	for (size_t i = 0; i < n_pools && i < d->config->metrics_max; i++)
 		if (pools[i].count)

@@ -25,6 +25,8 @@ static const char *check_word(const struct primary_report *r, size_t i)
 		return "cannot tell";
 	if (s->passes)
 		return s->shaky ? "failed once" : "passes";
+	if (notes_or_none(b->notes)->primary.data == DATA_LACKING && !s->closed)
+		return "lacks data";
 	if (notes_or_none(b->notes)->primary.standby)
 		return b->notes->primary.behind ? "does not follow" : "standby";
 	if (s->closed)
@@ -178,6 +180,9 @@ static const char *advice_for_failed_check(
 {
 	if (s->unwatched)
 		return "start its host and its vipd first";
+	if (notes_or_none(r->backends[s - r->view.servers]->notes)->primary.data == DATA_LACKING)
+		return "it also lacks data that the name has had, so promote it only if you accept "
+		       "that loss";
 	return r->view.any ? "start it first" : "promote it first: vipd only moves the name";
 }
 

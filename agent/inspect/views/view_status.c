@@ -292,6 +292,7 @@ static json_object *listeners_view(const struct daemon *d)
 		put_address(o, "address", &views[i].endpoint.address);
 		put_int(o, "port", views[i].endpoint.port);
 		put_string(o, "error", views[i].error);
+		put_bool(o, "ceded", views[i].is_ceded);
 		json_object_array_add(list, o);
 	}
 	return list;
@@ -317,6 +318,8 @@ static json_object *dns_view(const struct daemon *d)
 	json_object *o = json_object_new_object();
 
 	json_object_object_add(o, "listen", listeners_view(d));
+	put_bool(o, "caught", !d->not_caught);
+	put_string(o, "not_caught", d->not_caught);
 	json_object_object_add(o, "udp", dns_counts_view(&s.udp));
 	json_object_object_add(o, "tcp", dns_counts_view(&s.tcp));
 	figures_dns(d, (struct figures){.json = o});
@@ -438,6 +441,7 @@ static json_object *pools_view(const struct daemon *d)
 		put_string(o, "problem", str_or(pool_problem(d, list[i].name), outage));
 		put_string(o, "certificates", census_certificates(d->census, &list[i]));
 		json_object_object_add(o, "backends", pool_backends(d, list[i].name));
+		json_object_object_add(o, "server_errors", census_server_errors(d->census, &list[i]));
 		json_object_array_add(array, o);
 	}
 	return array;

@@ -67,7 +67,8 @@ json_object *view_backend(struct standing *s, size_t backend, const struct servi
 	put_address(o, "address", &b->address);
 	put_int(o, "port", b->port);
 	put_int(o, "weight", r->task_health == WEIGHT_HEALTHY);
-	put_string(o, "health", weight_text(r->task_health));
+	put_string(o, "health",
+		notes_or_none(b->notes)->crashed ? "crashed" : weight_text(r->task_health));
 	put_listening(o, in, vip, b);
 	put_address(o, "agent", &b->agent);
 	put_string(o, "task", b->task);
@@ -192,6 +193,7 @@ struct listing {
 	const struct daemon *daemon;
 	json_object *(*element)(const struct listing *l, const struct vip *vip);
 	view_parts_t parts; /* instead of `element` */
+	view_brief_t brief; /* NULL: all keys */
 	bool fresh; /* with connection counts, and with VIPs that have gone and drain */
 	bool trusted; /* as in struct why_input */
 	char *text; /* of the query; NULL: all VIPs */
@@ -354,12 +356,27 @@ struct control_stream view_list_parts(
 	return listing_stream(&l, vip_text);
 }
 
+static json_object *brief_view(const struct listing *l, const struct why_input *in, const struct vip *vip)
+{
+	json_object *o = json_object_new_object();
+	AUTO_FREE char *text = view_vip_text(vip);
+	AUTO_STANDING struct standing *s = standing_new(in, vip);
+
+	put_string(o, "vip", text);
+	put_protocol(o, "protocol", vip->key.protocol);
+	l->brief(o, s, l->text ? &l->query : NULL);
+	if (l->fresh)
+		json_object_object_add(
+			o, "draining", drains_view(l->daemon, kernel_state_find(in->have, &vip->key)));
+	return o;
+}
+
 static json_object *table_element(const struct listing *l, const struct vip *vip)
 {
 	struct why_input in = view_node(l->daemon, have_of(l));
 
 	in.trusted = l->trusted;
-	return vip_view(l->daemon, &in, vip, l->fresh);
+	return l->brief ? brief_view(l, &in, vip) : vip_view(l->daemon, &in, vip, l->fresh);
 }
 
 /* With what the kernel held just now, drains included. */
@@ -370,6 +387,16 @@ static struct control_stream fresh_stream(
 		.daemon = d, .element = table_element, .fresh = true, .trusted = true, .have = have};
 
 	return listing_stream(&l, query);
+}
+
+/* The same for `vipctl backends`, the only brief form that needs the kernel. */
+static struct control_stream fresh_brief_stream(
+	struct daemon *d, struct kernel_state *have, const char *query)
+{
+	struct control_stream stream = fresh_stream(d, have, query);
+
+	((struct listing *)stream.userdata)->brief = view_brief_form("backends");
+	return stream;
 }
 
 static char *answer_unread(struct daemon *d, const struct kernel_state *have, int error,
@@ -386,16 +413,18 @@ void view_table(
 {
 	const char *query = control_argument(request, "q");
 	bool fresh = control_argument(request, "fresh");
+	view_brief_t brief = view_brief_form(control_argument(request, "brief"));
 
 	if (fresh && request->looking) {
 		reply->status = 403;
 		reply->body = put_error("fresh=1 works only on the control socket");
 	} else if (fresh) {
 		view_stream_kernel(
-			d, request, reply, query ? query : "", answer_unread, fresh_stream);
+			d, request, reply, query ? query : "", answer_unread,
+			brief ? fresh_brief_stream : fresh_stream);
 	} else {
 		const struct listing l = {
-			.daemon = d, .element = table_element, .trusted = !request->looking};
+			.daemon = d, .element = table_element, .brief = brief, .trusted = !request->looking};
 
 		reply->stream = listing_stream(&l, query);
 	}

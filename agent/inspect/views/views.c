@@ -3,7 +3,8 @@
  *   GET  /           the page for browsers (page.html), which shows the others
  *   GET  /v1/status  one object: source, table, node, kernel
  *   GET  /v1/table   the VIPs, each with its state on this node; ?q=TEXT: those that TEXT means (why/query.h);
- *                    ?fresh=1: the kernel is read for it, with connection counts and drains
+ *                    ?fresh=1: the kernel is read for it, with connection counts and drains;
+ *                    ?brief=COMMAND: see view_brief.c
  *   GET  /v1/tasks   the part `table` of the status: tasks, and what was left out
  *   GET  /v1/why     ?q=VIP|BACKEND|TASK: what stands in its way (why.h)
  *   GET  /v1/doctor  what vipctl doctor cannot see for itself: the configuration in force, sysctls
@@ -14,8 +15,10 @@
  *                        ?once=1: one address of a backend that has IPv4 and IPv6
  *   GET  /v1/nodes   the overlay's members
  *   POST /v1/forget  ?q=NODE: all nodes forget a host that is gone (view_forget.c)
+ *   GET  /v1/gone    ?q=NAME: whether that name has gone; POST dismisses it (view_gone.c)
  *   GET  /v1/links   this node's own links, and the overlay's counters
  *   GET  /v1/top     the VIPs with the most traffic: ?offset=N&limit=N&backends=N&filter=TEXT&sort=ORDER
+ *   GET  /v1/clients the hosts and sites that use a VIP (view_clients.c)
  *   GET  /metrics    for Prometheus
  *   GET  /v1/drains  what operators have drained
  *   POST /v1/drain   ?q=NODE|BACKEND: no new connections there (view_drains.c); /v1/undrain: again
@@ -94,8 +97,11 @@ static const struct view {
 	{"GET", "/v1/prometheus", view_prometheus},
 	{"GET", "/v1/nodes", view_nodes},
 	{"POST", "/v1/forget", view_forget, true},
+	{"GET", "/v1/gone", view_gone, true},
+	{"POST", "/v1/gone", view_forget_gone, true},
 	{"GET", "/v1/links", view_links},
 	{"GET", "/v1/top", view_top},
+	{"GET", "/v1/clients", view_clients, true},
 	{"GET", "/metrics", view_metrics},
 	{"GET", "/v1/drains", view_drains},
 	{"POST", "/v1/drain", view_drain, true},

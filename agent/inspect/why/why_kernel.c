@@ -279,6 +279,9 @@ void why_check_sysctls(struct trace *t)
 		why_step(t, SEVERITY_OK, NULL, "as they should be");
 }
 
+/* This many SRV records fit into 512 bytes, unless a name is very long. */
+#define SRV_ALWAYS_FIT 4
+
 /* The VIP answers by its address whether its name does or not, so nothing here is in its way. Whether
  * the resolvers of this node ask vipd at all is for vipctl doctor to see. */
 void why_check_name(struct trace *t)
@@ -295,11 +298,19 @@ void why_check_name(struct trace *t)
 		const struct dns_listener_view *l = &t->in->listeners[i];
 		const char *address = ip_addr_format(&l->endpoint.address, buf);
 
-		if (l->error)
+		if (l->is_ceded)
+			why_step(t, SEVERITY_OK, NULL, "answered in place of any name server");
+		else if (l->error)
 			why_step(t, SEVERITY_NOTE,
 				"run vipctl doctor to find the program that has the port",
 				"vipd does not resolve its name on %s: %s", address, l->error);
 		else
 			why_step(t, SEVERITY_OK, NULL, "answered on %s", address);
 	}
+	if (t->in->gave_subsets && t->object->vip->n_backends > SRV_ALWAYS_FIT)
+		why_step(t, SEVERITY_NOTE,
+			"let a resolver on this host forward to vipd, or let such clients ask vipd's "
+			"own address (docs/start/dns.md, SRV records)",
+			"a client of SRV records may get only some of the backends: no more fit into "
+			"an answer by UDP, and its name server does not know them");
 }

@@ -6,6 +6,10 @@
 #include "agent/ingress/pool/report.h"
 #include "agent/inspect/sites/verdict.h"
 
+/* A server's 5xx are a warning from this number and this share on. Fewer are a note, since most sites have some. */
+#define ERRORS_MANY 10
+#define ERRORS_PERCENT 1
+
 const char *why_instance_host(const struct liveness *l, const struct listed_instance *instance,
 	char buf[static HOST_STRLEN])
 {
@@ -17,6 +21,22 @@ const char *why_instance_host(const struct liveness *l, const struct listed_inst
 static bool is_meant(const struct listed_instance *instance, const struct ip_addr *node)
 {
 	return listed_instance_is_at(instance, node) || listed_instance_holds(instance, node);
+}
+
+static void check_server_errors(
+	struct findings *steps, const char *backend, const struct pool_report *r, const char *node)
+{
+	FOR_ITEMS (item, r->server_errors) {
+		const struct server_errors e = server_errors_read(item);
+		AUTO_FREE char *text = server_errors_say(&e, node);
+		bool are_many = e.n_errors >= ERRORS_MANY &&
+				e.n_errors * 100 >= e.n_answers * ERRORS_PERCENT;
+
+		if (str_equal(e.backend, backend))
+			findings_add(steps, are_many ? SEVERITY_WARNING : SEVERITY_NOTE, NULL,
+				"read that server's log, and HAProxy's: journalctl -u vipd-ingress",
+				"%s", text);
+	}
 }
 
 static void check_instance(struct findings *steps, const struct pool_question *q,
@@ -47,6 +67,7 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 	else if (report->faults.incomplete)
 		findings_add(steps, SEVERITY_WARNING, NULL, "see vipctl pool status NAME",
 			"HAProxy on %s has more faults than its node can report", node);
+	check_server_errors(steps, q->backend, report, node);
 }
 
 void why_check_balancers(struct findings *steps, const struct pool_question *q)

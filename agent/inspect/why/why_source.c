@@ -48,21 +48,24 @@ static void check_mesos(struct trace *t)
 	if (t->in->followed)
 		why_step(t, SEVERITY_OK, NULL, "published by %s, confirmed %.1f s ago",
 			publisher_text(t, buf), why_seconds_since(t, t->in->confirmed));
-	else if (s->error && s->n_documents)
+	else if (s->error && t->in->confirmed)
 		why_step(t, SEVERITY_ERROR,
 			str_or(fix, "check the masters and the network to them"),
-			"the source fails since %.1f s: %s", why_seconds_since(t, s->last_success),
+			"the source fails since %.1f s: %s", why_seconds_since(t, t->in->confirmed),
 			s->error);
 	else if (s->error)
 		why_step(t, SEVERITY_ERROR, str_or(s->fix, "check `masters` or `source` in the configuration"),
 			"vipd has got no document since it started: %s", s->error);
-	else if (!s->n_documents)
+	else if (!t->in->confirmed)
 		why_step(t, t->object->vip ? SEVERITY_NOTE : SEVERITY_ERROR,
 			"ask again in a moment", "vipd has received no document yet");
+	else if (fix)
+		why_step(t, SEVERITY_ERROR, fix, "no leading master has answered for %.1f s",
+			why_seconds_since(t, t->in->confirmed));
 	else
 		why_step(t, SEVERITY_OK, NULL, "%s %s %.1f s ago", url,
 			t->in->from_file ? "was read" : "answered",
-			why_seconds_since(t, s->last_success));
+			why_seconds_since(t, t->in->confirmed));
 	if (t->in->emptying_held)
 		why_step(t, SEVERITY_NOTE, NULL,
 			"the last document had no VIPs; vipd waits for the next one to confirm "

@@ -5,6 +5,7 @@
  */
 #include <ctype.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
@@ -884,6 +885,19 @@ static bool check_routers(
 			instead.vip && instead.action == WISH_SERVES});
 }
 
+/* Returns whether the request has no backend because an application that has gone keeps the host name. */
+static bool check_kept_name(struct walk *w, const struct place *p, const struct request *r)
+{
+	const struct site_standing *s = w->in->sites ? sites_find(w->in->sites, p->pool->name, bare_host(w, r)) : NULL;
+	const struct closure *c = s ? s->site->closure : NULL;
+	const struct route_request seen = seen_by(frontend_of(p), r);
+
+	if (!c || !c->until || route_find(frontend_of(p), &seen))
+		return false;
+	step(w, SEVERITY_ERROR, c->fix, "%s", closure_say(w->arena, c, time(NULL)));
+	return true;
+}
+
 static bool speaks_http2(const struct pool_backend *b)
 {
 	const char *options = b && b->n_services ? b->services[0].endpoint->options : NULL;
@@ -1077,6 +1091,8 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 		return;
 	}
 	begin_check(w, "rule");
+	if (check_kept_name(w, p, r))
+		return;
 	if (check_routers(w, p, r, found.vip) && !f->link->default_backend && !route_find_wild(f, &seen))
 		return;
 	name = check_rules(w, p, r);

@@ -31,6 +31,7 @@ struct drained {
 	uint64_t cut;                /* likewise, when its open connections end; 0: never */
 	char by[DRAINED_BY_MAX + 1]; /* "root@web1" */
 	bool seen;                   /* the backend was in the table; only on its own node */
+	bool lingers;                /* it has left the table since; likewise */
 	struct {
 		struct ip_addr agent; /* AF_UNSPEC: the drained node keeps it */
 		uint64_t node;        /* 0: no vipd is known there */

@@ -116,6 +116,11 @@ static void set_unheard(struct offered_list *l, bool unheard)
 		l->list[i].lease.unheard = unheard;
 }
 
+static bool others_serve(const void *services, const struct offered *o)
+{
+	return services_others_serve_vip(services, o);
+}
+
 static void read_local(void *userdata)
 {
 	struct local *l = userdata;
@@ -127,7 +132,9 @@ static void read_local(void *userdata)
 		.before = &l->list,
 		.to = &fresh,
 		.now = now_ns(),
-		.holds_before = l->holds};
+		.holds_before = l->holds,
+		.others_serve = others_serve,
+		.others = l->all->services};
 
 	/* Read this node's addresses anew, because a container's network may have been created a moment ago. */
 	if (l->driver->needs_node)

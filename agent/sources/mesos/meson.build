@@ -20,6 +20,7 @@ lib_feed = static_library('feed',
   'login.c',
   'reader.c',
   'request.c',
+  'scout.c',
   'service_account.c', c_args: conf_args,
   dependencies: [dep_mesos, dep_config, dep_http, dep_gnutls, dep_systemd, dep_threads],
   include_directories: root_inc, implicit_include_directories: false)

@@ -24,6 +24,8 @@ static const struct {
 	[REQUEST_STATE] = {"/state"},
 	[REQUEST_GET_STATE] = {"/api/v1", "{\"type\":\"GET_STATE\"}"},
 	[REQUEST_SUBSCRIBE] = {"/api/v1", "{\"type\":\"SUBSCRIBE\"}", .endless = true},
+	[REQUEST_HEALTH] = {"/health"},
+	[REQUEST_LEADS] = {"/slaves?slave_id=none"},
 	[REQUEST_TASKS] = {"/api/v1", "{\"type\":\"GET_TASKS\"}"},
 	[REQUEST_TASKS_BARE] = {"/api/v1", "{\"type\":\"GET_TASKS\"}", .bare = true},
 	[REQUEST_APPS] = {"/v2/apps?embed=apps.tasks&embed=apps.readiness&embed=apps.deployments",
@@ -347,6 +349,7 @@ static void done(struct requester *r, enum request_outcome outcome, const char *
 	if (r->easy)
 		curl_easy_getinfo(r->easy, CURLINFO_RESPONSE_CODE, &status);
 	end.refused = status == 401 || status == 403;
+	end.answered = status > 0;
 	end_transfer(r);
 	r->handler.done(r->handler.userdata, &end);
 }
@@ -469,8 +472,9 @@ static void on_turn(void *userdata)
 
 /* --- for the feed ---------------------------------------------------------- */
 
-void request_begin(
-	struct requester *r, const char *base, enum request_kind kind, bool follow_redirects)
+/* Takes `url` over. */
+static void begin(struct requester *r, const char *base, char *url, enum request_kind kind,
+	bool follow_redirects)
 {
 	r->kind = kind;
 	r->follow = follow_redirects;
@@ -479,8 +483,33 @@ void request_begin(
 	free(r->base);
 	free(r->url);
 	r->base = xstrdup(base);
-	r->url = xasprintf("%s%s", base, kinds[kind].path);
+	r->url = url;
 	begin_transfer(r);
+}
+
+void request_begin(
+	struct requester *r, const char *base, enum request_kind kind, bool follow_redirects)
+{
+	begin(r, base, xasprintf("%s%s", base, kinds[kind].path), kind, follow_redirects);
+}
+
+/* A redirect names the same endpoint, perhaps below /master, where all others are as well. */
+void request_begin_beside(struct requester *r, const struct requester *other, enum request_kind kind)
+{
+	const char *path = kinds[other->kind].path;
+	const size_t n = strlen(other->url), n_path = strlen(path);
+
+	if (n > n_path && strcmp(other->url + n - n_path, path) == 0)
+		begin(r, other->base,
+			xasprintf("%.*s%s", (int)(n - n_path), other->url, kinds[kind].path), kind,
+			false);
+	else
+		request_begin(r, other->base, kind, false);
+}
+
+bool request_is_at(const struct requester *r, const char *url)
+{
+	return is_same_origin(r->url, url);
 }
 
 void request_drop(struct requester *r)

@@ -20,6 +20,8 @@ enum request_kind {
 	REQUEST_STATE,     /* GET /state */
 	REQUEST_GET_STATE, /* POST /api/v1, GET_STATE */
 	REQUEST_SUBSCRIBE, /* POST /api/v1, SUBSCRIBE: has no end of its own, so no time limit */
+	REQUEST_HEALTH,    /* GET /health: any master answers it, and logs nothing */
+	REQUEST_LEADS,     /* GET /slaves, of none: the least that only the leader answers */
 	/* of an agent */
 	REQUEST_TASKS,      /* POST /api/v1, GET_TASKS */
 	REQUEST_TASKS_BARE, /* the same without credentials */
@@ -40,6 +42,7 @@ struct request_end {
 	const char *url;    /* the last that was asked, without credentials */
 	const char *fix;    /* static text; NULL: the cause is not known well enough */
 	bool refused;       /* the status is 401 or 403 */
+	bool answered;      /* there is a status */
 };
 
 /* What request_handler.body() returns. */
@@ -65,6 +68,10 @@ struct requester *requester_free(struct requester *r); /* takes NULL; returns NU
 /* Asks the server at this base URL; there must be no request under way. */
 void request_begin(
 	struct requester *r, const char *base, enum request_kind kind, bool follow_redirects);
+/* The same, to the server at which the request of `other` is now. It gets credentials only if that request may. */
+void request_begin_beside(struct requester *r, const struct requester *other, enum request_kind kind);
+/* Whether the request is at the server of this URL now. */
+bool request_is_at(const struct requester *r, const char *url);
 /* Drops the request under way, if there is one; done() is not called. */
 void request_drop(struct requester *r);
 /* What is asked now, after redirects; without credentials. */

@@ -18,6 +18,10 @@
  * Mesos: nodes of version 0.1.0 take these from the table, and would lose them. Nodes wait a second longer for a table
  * before they poll the Mesos masters themselves. */
 #define WAIT_FOR_OTHERS (3 * NSEC_PER_SEC)
+/* A node begins to poll after WAIT_MIN without a proof, unless its settings say later. It then has TIME_TO_POLL to find the
+ * leader. The sum is the bound that docs/reference/times.md promises. */
+#define WAIT_MIN (6 * NSEC_PER_SEC)
+#define TIME_TO_POLL (5 * NSEC_PER_SEC)
 
 /* --- the table of tasks ------------------------------------------------------- */
 
@@ -130,7 +134,7 @@ static int on_sync_tick(sd_event_source *s, uint64_t usec, void *userdata)
 /* --- publishing --------------------------------------------------------------- */
 
 /* Returns this node's status in distributing the table of VIPs among the nodes; all zeros if gossip is off. */
-static struct publish_status published(struct mesos_source *m)
+static struct publish_status published(const struct mesos_source *m)
 {
 	struct publish_status s = {0};
 
@@ -150,7 +154,9 @@ static bool is_fit_to_publish(const struct mesos_source *m, const struct vip_tab
 static bool lead(struct mesos_source *m, const struct vip_table *whole)
 {
 	bool fit = is_fit_to_publish(m, whole);
-	bool used = publisher_lead(m->publisher, fit ? whole : NULL);
+	const struct feed_stats *feed = feed_stats(m->feed);
+	bool used = publisher_lead(
+		m->publisher, feed->last_success, feed->slowness, fit ? whole : NULL);
 	struct publish_status s = published(m);
 
 	if (fit && s.mode == PUBLISH_LEADING && whole->tasks == m->choice.table &&
@@ -281,7 +287,7 @@ static bool use_polled(void *userdata, const struct vip_table *table)
 	m->own_from = 0;
 	if (publisher_mode(m->publisher) == PUBLISH_FOLLOWING)
 		return false;
-	publisher_polled(m->publisher);
+	publisher_polled(m->publisher, feed_stats(m->feed)->last_success);
 	return true;
 }
 
@@ -310,8 +316,10 @@ static void take_polled(struct mesos_source *m, struct vip_table *fresh, nsec_t 
 			masters_publish(&m->masters, m->needs.node, fresh);
 	}
 	fresh = choice_polled(&m->choice, fresh, &polled);
-	if (m->choice.held_polled && !held)
+	if (m->choice.held_polled && !held) {
 		report_held(m->choice.table);
+		feed_hurry(m->feed);
+	}
 	if (fresh) {
 		struct version heard = published(m).announced;
 
@@ -330,6 +338,19 @@ static void on_table(void *userdata, struct vip_table *fresh)
 	take_polled(m, fresh, feed_stats(m->feed)->last_byte);
 	if (!choice_is_holding(&m->choice))
 		confirm(m);
+}
+
+/* Called when the subscription's last table still holds. If the publisher's table has replaced that one, this node
+ * needs the whole state again before it can publish. */
+static void on_proved(void *userdata)
+{
+	struct mesos_source *m = userdata;
+	const struct feed_stats *s = feed_stats(m->feed);
+
+	if (m->choice.master == s->master || m->choice.held_polled)
+		on_table(m, NULL);
+	else if (!s->from_own || lead(m, NULL))
+		feed_restart(m->feed);
 }
 
 /* Takes a table that was rebuilt from a master's earlier answer, but only if the current table comes from that same
@@ -435,19 +456,11 @@ static void on_confirmed(void *userdata)
 	follow(m, choice_confirmed(&m->choice));
 }
 
-/* Called when this node must send the current table of its local Mesos master to the other nodes. With a subscription
- * to the master's events the table is already current; otherwise the master is polled first. */
 static void on_lead(void *userdata)
 {
 	struct mesos_source *m = userdata;
-	const struct feed_stats *s = feed_stats(m->feed);
 
-	if (s->subscribed && s->from_own && m->choice.own) {
-		(void)lead(m, m->whole);
-		confirm(m);
-	} else {
-		feed_kick(m->feed);
-	}
+	feed_kick(m->feed);
 }
 
 /* Chooses which Mesos masters to ask: any while this node polls for itself, and none while another node sends it the
@@ -457,7 +470,7 @@ static void on_mode(void *userdata, enum publish_mode mode, enum publish_mode be
 	struct mesos_source *m = userdata;
 	const char *own = publisher_own_master(m->publisher);
 	nsec_t spread = MIN(m->needs.config->poll_interval, publisher_spread(m->publisher));
-	nsec_t within = before == PUBLISH_FOLLOWING && !own ? spread : 0;
+	nsec_t within = before != PUBLISH_LEADING && mode == PUBLISH_POLLING && !own ? spread : 0;
 
 	if (mode != before)
 		report_mode(m->publisher, m->needs.cluster, mode, before);
@@ -477,6 +490,29 @@ void mesos_source_set_whole(struct mesos_source *m, const struct vip_table *whol
 	m->whole = whole;
 	if (is_fit_to_publish(m, whole))
 		(void)lead(m, whole);
+}
+
+nsec_t mesos_source_proved(const struct mesos_source *m)
+{
+	return MAX(feed_stats(m->feed)->last_success, published(m).confirmed);
+}
+
+bool mesos_source_is_overdue(const struct mesos_source *m)
+{
+	const struct feed_stats *s = feed_stats(m->feed);
+	const struct config *c = m->needs.config;
+	const nsec_t proved = MAX(mesos_source_proved(m), m->opened);
+	nsec_t polls, wait;
+
+	if (!m->feed || c->source_kind != SOURCE_MESOS)
+		return false;
+	polls = MAX(c->poll_interval + c->poll_interval / 10, WAIT_MIN);
+	wait = published(m).timeout;
+	if (proved == s->last_success)
+		polls += s->slowness;
+	if (wait > c->publisher_timeout) /* a large cluster also spreads its polls */
+		wait += MIN(c->poll_interval, publisher_spread(m->publisher));
+	return now_ns() - proved > MAX(polls, wait) + TIME_TO_POLL;
 }
 
 void mesos_source_publish_anew(struct mesos_source *m)
@@ -511,6 +547,7 @@ void mesos_source_reload(struct mesos_source *m)
 static int open_feed(struct mesos_source *m)
 {
 	const struct feed_handler handler = {.table = on_table,
+		.proved = on_proved,
 		.rebuilt = on_rebuilt,
 		.known = known_table,
 		.failure = on_failure,

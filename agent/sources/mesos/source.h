@@ -87,6 +87,11 @@ void mesos_source_done(struct mesos_source *m);
 
 /* The functions below also accept a source that is all zeros. */
 
+/* Returns when a master or the publisher has last shown that the tasks are current, by now_ns(); 0 if never. */
+nsec_t mesos_source_proved(const struct mesos_source *m);
+/* Returns whether that is longer ago than it may be. */
+bool mesos_source_is_overdue(const struct mesos_source *m);
+
 /* Tells the source the table in force, which it may publish. The table must stay valid until the next call. */
 void mesos_source_set_whole(struct mesos_source *m, const struct vip_table *whole);
 /* Builds the table of tasks again, because the same tasks may now give another table, as after news from Marathon. */

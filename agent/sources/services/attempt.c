@@ -18,6 +18,8 @@
 #include "agent/sources/services/database.h"
 #include "agent/sources/services/database_input.h"
 #include "agent/sources/services/evidence.h"
+#include "agent/sources/services/grpc.h"
+#include "agent/sources/services/service.h"
 
 /* Bytes of a problem's text. */
 #define PROBLEM_MAX 120
@@ -36,30 +38,37 @@
 	"status=$?; "                                                                    \
 	"printf %s \"$text\"; exit $status"
 
+/* The line that redis_passes() of database.sh prints after the run. */
+#define NOT_DURABLE_LINE "\ndurable=no\n"
 /* The line that tell_full() of database.sh prints. */
 #define FULL_LINE "slots=full\n"
 /* The start of the line that tell_system() prints. */
 #define SYSTEM_LINE "\nsystem="
+/* The start of what tell_position() prints. */
+#define POSITION_LINE "\nposition="
 
 struct attempt {
 	sd_event_source *io, *timer;
 	int fd;
 	struct attempt_target target;
 	size_t n_tried;           /* of its addresses */
-	char *path;               /* of HTTP; NULL: a handshake is enough */
+	char *path;               /* of HTTP; NULL for other checks */
 	char *host;               /* for HTTP's header; NULL: the address that it asks */
 	char *login;              /* a header of HTTP; NULL: none */
 	char answer[PROBLEM_MAX]; /* the beginning of it */
 	size_t n_answer;
 	bool answered; /* `answer` has all that counts */
+	char *service; /* of gRPC; NULL for other checks */
+	struct grpc_call *call;
 	struct process *process;
 	uint64_t run, system_id;
+	struct position position;
 	uint64_t input; /* the digest of a database's input; 0 for other checks */
 	struct evidence *evidence;
-	bool found_full;
+	bool found_full, found_not_durable, found_sick;
 	int status; /* of HTTP, or of a process that has ended in time; else 0 */
 	enum answer failure; /* what a problem means */
-	const char *failed; /* before anything could be waited for */
+	const char *failed; /* the problem that the timer is to tell */
 	attempt_done *done;
 	void *userdata;
 };
@@ -71,6 +80,8 @@ struct attempt *attempt_cancel(struct attempt *a)
 	sd_event_source_disable_unref(a->io);
 	sd_event_source_disable_unref(a->timer);
 	cleanup_close(&a->fd);
+	grpc_call_free(a->call);
+	free(a->service);
 	process_free(a->process);
 	evidence_free(a->evidence);
 	free(a->path);
@@ -142,7 +153,9 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct attempt *a = userdata;
 
-	if (a->answered)
+	if (a->answered && a->call)
+		finish(a, a->failed);
+	else if (a->answered)
 		judge_answer(a);
 	else
 		finish(a, str_or(a->failed, "timed out"));
@@ -226,6 +239,27 @@ static int send_request(const struct attempt *a)
 	return send(a->fd, request, strlen(request), MSG_NOSIGNAL) < 0 ? errno : 0;
 }
 
+static void on_called(void *userdata, const char *problem, bool is_sick)
+{
+	struct attempt *a = userdata;
+
+	a->answered = true;
+	a->failed = problem;
+	a->found_sick = is_sick;
+	timer_at(a->timer, 0);
+}
+
+static void call_grpc(struct attempt *a)
+{
+	char server[ENDPOINT_STRLEN];
+
+	endpoint_format(&a->target.addresses[a->n_tried - 1], a->target.port, server);
+	a->io = sd_event_source_disable_unref(a->io);
+	a->call = grpc_call_new(
+		sd_event_source_get_event(a->timer), a->fd, server, a->service, on_called, a);
+	a->fd = -1;
+}
+
 static int connect_next(struct attempt *a, int r);
 
 static int on_connected(sd_event_source *s, int fd, uint32_t events, void *userdata)
@@ -237,6 +271,10 @@ static int on_connected(sd_event_source *s, int fd, uint32_t events, void *userd
 		error = -connect_next(a, -error);
 		if (error)
 			refuse_with_errno(a, error);
+		return 0;
+	}
+	if (a->service) {
+		call_grpc(a);
 		return 0;
 	}
 	if (a->path)
@@ -266,7 +304,7 @@ static int start_connect(
 
 	cleanup_close(&a->fd);
 	a->fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (a->fd < 0 || (!a->path && handshake_prepare(a->fd) < 0))
+	if (a->fd < 0 || (!a->path && !a->service && handshake_prepare(a->fd) < 0))
 		return -errno;
 	if (bound)
 		bind_next(a->fd, ss.ss_family);
@@ -307,6 +345,8 @@ static int ask_port(struct attempt *a, const char *check)
 		a->host = xstrndup(host + 6, (size_t)(file - host) - 6);
 	if (strncmp(check, "http:", 5) == 0)
 		a->path = xstrndup(check + 5, strcspn(check + 5, " "));
+	if (str_starts_with(check, SERVICE_GRPC))
+		a->service = xstrdup(check + strlen(SERVICE_GRPC));
 	timer_at(a->timer, now_ns() + ATTEMPT_LIMIT);
 	return connect_next(a, -EDESTADDRREQ);
 }
@@ -346,11 +386,17 @@ static void on_ended(void *userdata, const struct process_result *result)
 		a->system_id = strtoull(said + strlen(SYSTEM_LINE), NULL, 10);
 		said = strchrnul(said + 1, '\n');
 	}
+	if (a->input && strstr(said, POSITION_LINE)) {
+		said = strstr(said, POSITION_LINE) + 1;
+		a->position = position_read(said, result->status != 0);
+		said = strchrnul(said, '\n');
+	}
 	a->found_full = a->input && str_starts_with(said, FULL_LINE);
 	if (a->found_full)
 		said += strlen(FULL_LINE);
 	if (a->input)
 		a->evidence = evidence_parse(result->output, result->n_output, a->input);
+	a->found_not_durable = a->input && result->status == 0 && strstr(result->output, NOT_DURABLE_LINE);
 	if (n_run > 4)
 		a->run = checksum_add(CHECKSUM_START, result->output, n_run);
 	if (result->status != 0 && !*summarize(result->errors, text) &&
@@ -425,9 +471,24 @@ uint64_t attempt_system_id(const struct attempt *a)
 	return a->system_id;
 }
 
+struct position attempt_position(const struct attempt *a)
+{
+	return a->position;
+}
+
 bool attempt_found_full(const struct attempt *a)
 {
 	return a->found_full;
+}
+
+bool attempt_found_sick(const struct attempt *a)
+{
+	return a->found_sick;
+}
+
+bool attempt_found_not_durable(const struct attempt *a)
+{
+	return a->found_not_durable;
 }
 
 bool attempt_knows_standby(const char *check)

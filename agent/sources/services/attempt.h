@@ -4,6 +4,7 @@
 #include <systemd/sd-event.h>
 
 #include "agent/base/util.h"
+#include "agent/sources/services/position.h"
 #include "agent/table/options.h"
 #include "ipvs/model.h"
 
@@ -55,17 +56,23 @@ typedef void attempt_done(
 
 /* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
  * 200 to 399, and " host=NAME" and " FILE", which has a login, may follow;
- * one of database.h; or a command line for the shell, which ends with status 0.
+ * "grpc:SERVICE": its health service says SERVING (grpc.h); one of database.h; or a command line for the shell, which ends with status 0.
  * Calls done() once, later, from the loop, unless it is cancelled. */
 struct attempt *attempt_start(sd_event *loop, const char *check,
 	const struct attempt_target *target, attempt_done *done, void *userdata);
 struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL */
 /* Within done(): hands over the evidence for a database's answer (evidence.h). NULL: there is none. */
 struct evidence *attempt_take_evidence(struct attempt *a);
+/* Within done(): whether the server is a master of Redis that has replicas, but no append-only file. */
+bool attempt_found_not_durable(const struct attempt *a);
 /* Within done(): whether a database has said that it has reached its limit for the connections of all users. */
 bool attempt_found_full(const struct attempt *a);
+/* Within done(): whether gRPC's health service has answered with another status than SERVING. */
+bool attempt_found_sick(const struct attempt *a);
 /* Within done(): the system identifier that the built-in check of PostgreSQL has read, or 0. */
 uint64_t attempt_system_id(const struct attempt *a);
+/* Within done(): how far the database has come, if a built-in check has read that. */
+struct position attempt_position(const struct attempt *a);
 
 /* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
 bool attempt_knows_standby(const char *check);

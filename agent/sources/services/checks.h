@@ -9,7 +9,7 @@
  * says "standby" is healthy, unless it has the option `primary`: then it fails at once. Without that option, a success also
  * ends when the service closes or opens its port: the next program there may open it before it is ready. Unless the same
  * socket listens when vipd starts, the first attempt decides. A primary's success ends with a restart only if its check has told
- * a system identifier.
+ * a system identifier or a position.
  *
  * A primary's command may say that it cannot tell, as when PostgreSQL has no slot for it. That counts as a success if the
  * last attempt that ended in time was one, and the same socket has listened ever since; else as a failure. A server that has been
@@ -45,10 +45,13 @@ struct check_result {
 	bool shaky;          /* it is healthy, but has failed last */
 	bool slow;           /* a primary has passed last, but late, or its next answer is overdue */
 	bool standby;        /* that was its last answer */
+	bool sick;           /* as in struct offered */
+	bool not_durable;    /* The last attempt has found that: attempt_found_not_durable(). */
 	bool closed;         /* its port was, so a success ends as soon as that opens */
 	uint64_t since;      /* us since 1970 */
 	uint64_t listener;   /* as in struct offered */
 	uint64_t system_id;  /* The database's identifier, as in struct primary_words. */
+	struct primary_start start;
 	const char *gist;    /* of the last attempt (attempt.h); NULL: it has passed */
 	const char *problem; /* one printable line, also if it cannot tell; NULL: none */
 	const char *latest;  /* why its last attempt is no success, or that there was none; or NULL */
@@ -62,6 +65,7 @@ struct check_attempt {
 	uint64_t run;    /* as attempt_done() gets it; a failure without one keeps the last */
 	bool late;       /* it took ATTEMPT_PROMPT or more */
 	nsec_t full_for; /* For this long, the server has had no free connection slot. */
+	struct position position;
 };
 
 struct checks;

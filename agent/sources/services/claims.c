@@ -27,6 +27,11 @@ const char *claims_name_vip(const struct offered *o, struct arena *arena)
 	return arena_strdup(arena, name);
 }
 
+const char *claims_name_port(const struct offered *o, const char *name, struct arena *arena)
+{
+	return arena_printf(arena, "%s%s/%u", name, str_or(strrchr(o->vip, ':'), ""), o->protocol);
+}
+
 const char *claims_name_host(const char *route, struct arena *arena)
 {
 	return arena_printf(arena, "//%.*s", (int)strcspn(route, "/ "), route);
@@ -104,7 +109,7 @@ uint64_t claims_update(struct offered_list *fresh, const struct offered_list *be
 	size_t n_ended = 0;
 
 	for (const struct offered *o = fresh->list; o && o < fresh->list + fresh->n; o++) {
-		if (!o->owner || o->state == OFFERED_MISTAKEN)
+		if (!o->owner || o->state == OFFERED_MISTAKEN || o->state == OFFERED_CRASHED)
 			continue;
 		claim(&u, o->owner, claims_name_vip(o, arena));
 		for (const char *route = NULL; (route = offered_next_route(o, route));)

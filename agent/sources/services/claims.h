@@ -16,6 +16,8 @@
  * The texts are in the arena. */
 const char *claims_name_vip(const struct offered *o, struct arena *arena);
 const char *claims_name_host(const char *route, struct arena *arena);
+/* Returns a text for the service's VIP with its port and protocol. `name` is the result of claims_name_vip(). */
+const char *claims_name_port(const struct offered *o, const char *name, struct arena *arena);
 
 /* Returns when a claim expires, or UINT64_MAX while it still has a service. */
 uint64_t claims_end(const struct claim *c);

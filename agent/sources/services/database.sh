@@ -36,6 +36,8 @@ unreadable() { if [ -n "$primary" ]; then detached "$@"; else broken "$@"; fi; }
 tell_run() { [ -z "$1" ] || say "run=$1"; }
 # Follows tell_run, with a number that a primary shares with its standbys, and with no database that was made anew.
 tell_system() { [ -z "$1" ] || say "system=$1"; }
+# Follows these, with one line of the server's reply that says how far its data has come (position.h). It begins a new line itself.
+tell_position() { printf '\nposition=%s\n' "$1"; }
 # Comes in place of tell_run if the server has reached its limit for all users. A pooler may serve new clients all the same.
 tell_full() { [ -n "$other_port" ] || say 'slots=full'; }
 # tell_evidence CLIENT QUESTION END KEYS REPLY [USED LIMIT]: a check sets $evidence to a function that calls this for each question.
@@ -100,14 +102,17 @@ postgres_refused() {
 postgres_connected="exists (select from pg_stat_wal_receiver where status is distinct from 'connecting')"
 # A receiver that the primary turns away is connected for a moment at each try.
 # One that waits on a timeline which has forked off has received less than the server already had. A restarted standby
-# of an idle primary looks the same, except in latest_end_lsn. To read that needs pg_read_all_stats.
-postgres_role="select extract(epoch from pg_postmaster_start_time()), case
+# of an idle primary looks the same, except in latest_end_lsn. To read that needs pg_read_all_stats. It also shows a standby
+# that is ahead of a restored primary. The position is no evidence.
+postgres_role="select format('wal_position:%s,%s',
+	case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0',
+	extract(epoch from pg_postmaster_start_time())), case
 	when not pg_is_in_recovery() then 'primary'
 	when pg_last_wal_receive_lsn() is null and current_setting('restore_command', true) <> '' then 'standby'
 	when not $postgres_connected then 'detached'
 	when pg_sleep(0.05) is null then null
-	when $postgres_connected and pg_last_wal_replay_lsn() <= greatest(pg_last_wal_receive_lsn(),
-		(select latest_end_lsn from pg_stat_wal_receiver)) then 'standby'
+	when $postgres_connected and pg_last_wal_replay_lsn() <= coalesce((select latest_end_lsn from pg_stat_wal_receiver),
+		pg_last_wal_receive_lsn()) then 'standby'
 	else 'detached' end"
 # The identifier changes only with a restart, so it is no part of the evidence. The question for the right keeps refusals out of
 # the server's log.
@@ -177,7 +182,11 @@ check_postgres() {
 	said=$(say "$postgres_system" | "$client" -XAtw -f - -c "$postgres_role" 2>&1)
 	row=${said##*"$newline"} system=
 	case $newline$said in *"${newline}system="*) system=${said#*system=} && said=${system#*"$newline"} ;; esac
-	case $row in [0-9]*\|*) tell_run "${row%|*}" && tell_system "${system%%"$newline"*}" ;; esac
+	case $row in
+	wal_position:*,[0-9]*\|*)
+		position=${row%%,*} row=${row#*,}
+		tell_run "${row%|*}" && tell_system "${system%%"$newline"*}" && tell_position "$position" ;;
+	esac
 	case ${row#*|} in
 	primary) passes ;;
 	standby) standby 'PostgreSQL is a standby' ;;
@@ -230,6 +239,8 @@ check_patroni() {
 		broken "Patroni at $url: ${why##*: }"
 	}
 	squeeze_json
+	# Patroni judges a restarted server itself, so the check tells no run.
+	case $said in *'"xlog":{'*) position=${said#*'"xlog":{'} && tell_position "${position%%\}*}" ;; esac
 	# The status 200 only means that it has the leader lock. It may give that back without a promotion.
 	case $said in
 	*'"role":"primary"'*' status 200' | *'"role":"master"'*' status 200') passes ;;
@@ -271,7 +282,7 @@ exec_redis_cli() {
 # lines that count are left, because sh is slow with long texts.
 redis_cli() {
 	exec_redis_cli "$@" 2>&1 | sed -E -e 's/.*(max number of clients).*/\1/' -e 's/.*(AUTH failed).*/\1/' -e 's/\r$//' \
-		-e '/^(run_id|loading|role|master_link_[a-z_]*):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
+		-e '/^(run_id|loading|aof_enabled|role|connected_slaves|master_link_[a-z_]*):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
 }
 
 # ask_cli USER PASSWORD TIME ARGUMENT...: sets $said, and $login to yes or no. A server without a password refuses AUTH, and
@@ -298,7 +309,8 @@ session_sentinel() {
 # Keyspace is the last section of INFO.
 redis_evidence() {
 	[ -z "$busy$refusal" ] || return
-	tell_evidence "redis $login" info '# Keyspace' 'run_id: loading: role: master_link_status:' "$said" \
+	tell_evidence "redis $login" info '# Keyspace' \
+		'run_id: loading: aof_enabled: role: connected_slaves: master_link_status:' "$said" \
 		'connected_clients: connected_slaves: cluster_connections:' maxclients:
 	[ -z "$master" ] || tell_evidence "sentinel $sentinel" "sentinel get-master-addr-by-name \"${set_master:-mymaster}\"" \
 		'2) ' '1) 2)' "1) \"$master\"${newline}2) \"$master_port\""
@@ -367,11 +379,20 @@ ask_redis() {
 	esac
 }
 
+# A master without an append-only file restarts empty or with an old snapshot, and its replicas copy that.
+redis_passes() {
+	field connected_slaves
+	replicas=${value:-0}
+	field aof_enabled
+	[ "$value" != 0 ] || [ "$replicas" = 0 ] || [ -z "$primary" ] || say 'durable=no'
+	passes
+}
+
 check_redis() {
 	ask_redis
 	[ -z "$refusal" ] || no_login "$refusal"
 	[ -z "$busy" ] || unsure "$busy"
-	passes
+	redis_passes
 }
 
 # is_among HOST ADDRESSES
@@ -454,7 +475,7 @@ check_sentinel() {
 		[ -z "$refusal" ] || no_login "$refusal"
 	fi
 	[ -n "$master" ] || unsure "${mistake:-no Sentinel answers; are they all in the line sentinels of $file?}"
-	is_this_server "$master" "$master_port" && passes
+	is_this_server "$master" "$master_port" && redis_passes
 	[ -n "$primary" ] || [ -z "$busy" ] || unsure "$busy"
 	busy=${busy:-${refusal:+Redis refuses the login}}
 	broken "Sentinel says that $master port $master_port is the master${busy:+, and }${busy:-, but this server is no replica yet}"
@@ -582,10 +603,14 @@ check_member() {
 check_mysql() {
 	# /*M! is only for MariaDB, whose connections can have names, and /*!80022 only for MySQL. Both times are those of the
 	# statement's start, so their difference is exact.
-	ask_mysql "select unix_timestamp() - variable_value as started
-		from /*M! information_schema.global_status */ /*!80022 performance_schema.global_status */ where variable_name = 'Uptime';
+	ask_mysql "select unix_timestamp() - max(if(variable_name = 'Uptime', variable_value, null)) as started,
+		max(if(variable_name = 'Uptime', null, variable_value)) as innodb_position
+		/*M! , @@gtid_binlog_pos as gtids_written, @@gtid_slave_pos as gtids_replicated */
+		/*!80022 , @@global.gtid_executed as gtids_executed */
+		from /*M! information_schema.global_status */ /*!80022 performance_schema.global_status */
+		where variable_name in ('Uptime', 'Innodb_lsn_flushed', 'Innodb_redo_log_checkpoint_lsn');
 		/*M! show all slaves status */ /*!80022 show replica status */; $member_role"
-	case $said in *' started: '*) value=${said#* started: } && tell_run "${value%% *}" ;; esac
+	case $said in *' started: '*) value=${said#* started: } && tell_run "${value%% *}" && tell_position "$value" ;; esac
 	# Only administrators get in, as this check may be. The name with `primary` still has to know its standbys.
 	if has offline_mode ON && { [ -z "$primary" ] || has read_only OFF; }; then
 		broken 'it refuses applications; to end that: set global offline_mode = off'

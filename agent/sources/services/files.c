@@ -9,6 +9,7 @@
 #include "agent/base/checksum.h"
 #include "agent/base/text.h"
 #include "agent/sources/services/command.h"
+#include "agent/sources/services/unit_offer.h"
 
 /* The most service files that are read from one folder. */
 #define FILES_MAX 1000
@@ -19,6 +20,7 @@ struct reading {
 	const struct offered_file *how;
 	struct offered_list *to;
 	struct mistakes *mistakes;
+	bool in_offers; /* The folder that is being read is that of `vipctl offer`. */
 };
 
 void mistakes_done(struct mistakes *m)
@@ -110,11 +112,33 @@ static void read_text(struct reading *r, struct offered_file *file)
 	add_lines(r->mistakes, file->path, remarks, true);
 }
 
+/* Notes the unit that has written an offer's file, or that vipctl has found crashed. */
+static void note_unit(struct offered *o, const struct offered_file *file, const struct stat *st)
+{
+	const uint64_t facts[] = {
+		st->st_ino, (uint64_t)st->st_mtim.tv_sec, (uint64_t)st->st_mtim.tv_nsec};
+	const char *crashed = strstr(file->text, UNIT_OFFER_CRASHED);
+
+	if (o->kept)
+		return;
+	o->stamp = checksum_add(o->file, facts, sizeof(facts));
+	if (crashed) {
+		crashed += strlen(UNIT_OFFER_CRASHED);
+		o->unit = xstrndup(crashed, strcspn(crashed, "\n"));
+		o->state = OFFERED_CRASHED;
+	} else {
+		o->unit = unit_offer_owner(file->path);
+	}
+	if (o->unit)
+		printable(o->unit);
+}
+
 static void read_one(struct reading *r, const char *path, bool trusted)
 {
 	struct offered_file file = *r->how;
 	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 	AUTO_FREE char *text = NULL, *error = NULL;
+	size_t first = r->to->n;
 	struct stat st;
 
 	if (fd >= 0 && fstat(fd, &st) == 0)
@@ -135,6 +159,8 @@ static void read_one(struct reading *r, const char *path, bool trusted)
 	file.trusted = trusted && only_root_writes(&st);
 	file.since = (uint64_t)st.st_mtime;
 	read_text(r, &file);
+	if (r->in_offers && r->to->n == first + 1)
+		note_unit(&r->to->list[first], &file, &st);
 }
 
 /* Reads the service files of a folder. Returns false if the folder exists but cannot be read. */
@@ -195,6 +221,7 @@ static void read_folders(const struct config *config, const struct offered_file 
 
 	each.zone = config->services_zone;
 	readable = read_folder(&r, config->services_dir);
+	r.in_offers = true;
 	if (!read_folder(&r, config->offers_dir) || !readable)
 		offered_keep(to, how->before, NULL);
 	mention_skipped(mistakes, config->services_dir);

@@ -12,7 +12,7 @@
 #include <utlist.h>
 
 /* Something that only one owner (a tenant, or the operator's service files) can hold: a VIP's name, a VIP's address, or
- * a public host name. */
+ * a public host name. A VIP with its port is here too, and is held while it has a backend that has not crashed. */
 struct name {
 	UT_hash_handle hh;
 	struct request *requests;
@@ -79,6 +79,15 @@ const struct holder *holders_find(const struct holders *h, const char *what)
 	return name && name->is_held ? &name->holder : NULL;
 }
 
+bool holders_hide_crashed(const struct holders *h, const struct offered *o, struct arena *arena)
+{
+	const char *what = claims_name_vip(o, arena);
+	const struct holder *holder = holders_find(h, what);
+
+	return (!o->outlasts_others && holders_find(h, claims_name_port(o, what, arena))) ||
+	       (holder && !holder->has_ended && !str_equal(holder->owner, o->owner));
+}
+
 /* ---- the names to which each node refers ---- */
 
 static void mark_undecided(struct holders *h, struct name *name)
@@ -92,6 +101,7 @@ static void mark_undecided(struct holders *h, struct name *name)
 static bool is_holder(const struct name *name, const struct request *request)
 {
 	return name->is_held && name->holder.since == request->since &&
+	       name->holder.has_ended == (request->until != UINT64_MAX) &&
 	       str_equal(name->holder.owner, request->owner);
 }
 
@@ -162,7 +172,13 @@ static void remove_ref(struct holders *h, const struct name_ref *ref)
 
 static void add_service(struct renewal *r, const struct offered *o, void *node, struct arena *arena)
 {
-	add_ref(r, claims_name_vip(o, arena), o->owner ? request_new(node, NULL) : NULL);
+	const char *what = claims_name_vip(o, arena);
+	bool has_crashed = o->state == OFFERED_CRASHED;
+
+	add_ref(r, what, o->owner || has_crashed ? request_new(node, NULL) : NULL);
+	if (o->state != OFFERED_MISTAKEN)
+		add_ref(r, claims_name_port(o, what, arena),
+			has_crashed ? request_new(node, NULL) : NULL);
 	if (!o->owner && *o->host)
 		add_ref(r, claims_name_host(o->host, arena), NULL);
 	for (const char *route = NULL; o->owner && (route = offered_next_route(o, route));)
@@ -221,7 +237,8 @@ static bool decide(struct name *name, uint64_t now)
 	free((char *)name->holder.owner);
 	name->holder = (struct holder){0};
 	if (first)
-		name->holder = (struct holder){xstrdup(first->owner), first->since};
+		name->holder = (struct holder){
+			xstrdup(first->owner), first->since, first->until != UINT64_MAX};
 	name->is_held = first || name->n_files;
 	return true;
 }

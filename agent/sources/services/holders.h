@@ -7,6 +7,7 @@
 struct holder {
 	const char *owner; /* The owner is NULL if the operator's service files hold the name. */
 	uint64_t since;
+	bool has_ended; /* The owner has no service with this name any more, only its claim. */
 };
 
 struct holders;
@@ -25,5 +26,8 @@ void holders_set(
  * tags want a name that has another holder now. */
 void holders_decide(struct holders *h, uint64_t now, void (*concerns)(void *userdata, void *node),
 	void *userdata);
+/* Returns whether a crashed service must stay out of the table: its VIP has another backend on some node, or another
+ * owner uses its name. holders_decide() calls concerns() for its node when that changes. */
+bool holders_hide_crashed(const struct holders *h, const struct offered *o, struct arena *arena);
 /* Returns the holder of `what` as of the last holders_decide(), or NULL if nobody has claimed it. */
 const struct holder *holders_find(const struct holders *h, const char *what);

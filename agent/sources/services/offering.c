@@ -139,6 +139,7 @@ static enum weight_reason weight_reason(const struct offering_node *from, const 
 	case OFFERED_MISTAKEN:
 		return WEIGHT_NO_RESULT;
 	case OFFERED_STOPPING:
+	case OFFERED_CRASHED:
 		return WEIGHT_KILLING;
 	case OFFERED_NEVER_PASSED:
 		return WEIGHT_UNHEALTHY;
@@ -250,6 +251,8 @@ static bool admit(struct maker *g, const struct offered *o, const char *name,
 	 * files. */
 	by->since = UINT32_C(1) << 31 | (uint32_t)(h ? h->since / 2 : 0);
 	verdict = offers_ask(g->to, by, name, address);
+	if (o->state == OFFERED_CRASHED) /* It has no claim, and gets no host names. */
+		return true;
 	if (verdict == ALLOW_OPEN && !holds(h, o)) {
 		reject_taken(g, by, o, str_or(name, what), h);
 		return false;
@@ -290,6 +293,8 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		.orphaned = options.elsewhere && from->down,
 		.stale = options.primary && from->stale,
 		.is_ipv6_spare = is_ipv6_spare(node, o),
+		.sick = o->sick,
+		.crashed = o->state == OFFERED_CRASHED,
 		.container = o->container,
 		.origin = {.instance = o->origin,
 			.owner = o->owner,
@@ -302,7 +307,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 	struct offerer by = {.task = task,
 		.since = o->since < UINT32_MAX ? o->since : UINT32_MAX,
 		.framework = g->framework,
-		.checked = o->state != OFFERED_UNCHECKED,
+		.checked = o->state != OFFERED_UNCHECKED && !notes.crashed,
 		.unconfirmed = is_unconfirmed(from, o) || has_unwatched_port(from, o),
 		.failing = o->state == OFFERED_FAILS || may_have_lost_port(from, o),
 		.remembered = from->remembered,
@@ -316,6 +321,8 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		add_mistake(g, task, o);
 		return;
 	}
+	if (notes.crashed && holders_hide_crashed(g->holders, o, g->to->scratch))
+		return;
 	if (vip_label_parse(o->vip, &label, &error) < 0 ||
 		(!label.address.family && vip_label_name(o->vip, label.n_name, g->zone, name,
 						  sizeof(name), &error) < 0)) {

@@ -11,8 +11,10 @@
 #include "agent/base/state_file.h"
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/leases.h"
+#include "agent/sources/services/units.h"
 
-/* The head of the state file. A line "boot ID" follows, and then what offered_to_state() writes. */
+/* The head of the state file. A line "boot ID" follows, and then what offered_to_state() and units_to_state()
+ * write. */
 #define FORMAT "vipd own-services 1"
 /* Service files are read this long after the last inotify event, because an editor causes several events for one
  * change. */
@@ -35,6 +37,7 @@ struct own_services {
 	struct offered_list list, tagged, all;
 	bool known, awaits_tagged;
 	struct checks *checks;
+	struct units *units;
 	struct mistakes mistakes;
 	int inotify;
 	sd_event_source *io, *settle, *look, *claim_ends, *check_leases;
@@ -53,8 +56,8 @@ static const struct state_format own_format = {.head = FORMAT,
 
 static void save(struct own_services *o)
 {
-	AUTO_FREE char *services = offered_to_state(&o->all);
-	AUTO_FREE char *text = xasprintf("boot %s\n%s", boot_id(), services);
+	AUTO_FREE char *services = offered_to_state(&o->all), *units = units_to_state(o->units);
+	AUTO_FREE char *text = xasprintf("boot %s\n%s%s", boot_id(), services, units);
 
 	if (o->saved ? strcmp(o->saved, text) == 0 : o->all.n == 0)
 		return;
@@ -75,7 +78,8 @@ static bool tags_still_hold(const struct programs *p, const struct offered *o, b
 {
 	for (size_t i = 0; i < p->n; i++)
 		if (offered_is_from(o, p->list[i].name))
-			return !rebooted || p->list[i].outlasts_reboot;
+			return !rebooted || p->list[i].outlasts_reboot ||
+			       o->state == OFFERED_CRASHED;
 	return false;
 }
 
@@ -93,6 +97,8 @@ static void restore(struct own_services *o, struct offered service, bool reboote
 		service.state = OFFERED_UNTRIED;
 		service.listener = service.standby_socket = 0;
 		service.words = (struct primary_words){.behind = service.words.behind,
+			.copied = service.words.copied,
+			.data = service.words.data,
 			.replaced = service.words.replaced,
 			.old = service.words.old && service.words.replaced};
 	}
@@ -115,6 +121,7 @@ static void load(struct own_services *o, const char *path)
 		return;
 	}
 	offered_from_state(&o->all, o->saved);
+	units_from_state(o->units, o->saved);
 	o->known = true;
 	rebooted = strncmp(o->saved, boot, strlen(boot)) != 0;
 	for (size_t i = 0; i < o->all.n; i++) {
@@ -146,6 +153,8 @@ static void carry_port(struct offered *fresh, const struct offered_list *before)
 		if (!is_same(old, fresh))
 			continue;
 		fresh->listens_only6 = old->listens_only6;
+		if (old->state != OFFERED_CRASHED)
+			fresh->port_state = old->port_state;
 		if (container_port_equal(&old->container, &fresh->container))
 			memcpy(fresh->targets, old->targets, sizeof(old->targets));
 	}
@@ -191,7 +200,8 @@ static void carry_results(struct offered_list *fresh, const struct offered_list 
 		for (size_t k = 0; o->check && k < before->n; k++) {
 			const struct offered *old = &before->list[k];
 
-			if (!old->check && !o->options.primary && is_same(old, o))
+			if (!old->check && old->state != OFFERED_CRASHED && !o->options.primary &&
+				is_same(old, o))
 				o->state = OFFERED_PASSES;
 			if (!old->check || !is_same(old, o))
 				continue;
@@ -227,11 +237,14 @@ static void on_checked(void *userdata)
 			(results[at].shaky || (service->slow && service->words.reign));
 		service->words.standby = service->options.primary && results[at].standby;
 		service->words.system_id = service->options.primary ? results[at].system_id : 0;
+		service->words.start = results[at].start;
 		service->listener = results[at].listener;
+		service->sick = results[at].sick;
 		service->state = results[at++].last;
 		all_tried &= service->state != OFFERED_UNTRIED;
 	}
 	gather(o);
+	units_follow(o->units);
 	o->known |= all_tried && !o->awaits_tagged;
 	if (o->known)
 		save(o);
@@ -247,6 +260,8 @@ void own_services_set_primary(
 	if (!w->old && w->reign == now->reign && w->replaced == now->replaced &&
 		w->behind == now->behind && w->astray == now->astray &&
 		w->unclear == now->unclear && w->full == now->full &&
+		w->detached == now->detached && w->data == now->data &&
+		primary_copy_equal(&w->copied, &now->copied) &&
 		service->standby_socket == standby_socket)
 		return;
 	*w = *now;
@@ -280,6 +295,24 @@ static bool listens_only6(
 	return four->state == LISTENING_NO && six->state != LISTENING_NO;
 }
 
+/* Notes whether the service's port is open at any of the node's addresses. Without news, the last answer holds. */
+static void note_port(
+	const struct offered_list *node, struct offered *o, const struct listeners *ports)
+{
+	for (size_t six = 0; six < 2 && !o->options.elsewhere; six++) {
+		const struct service_key key = {
+			six ? node->address6 : node->address, o->port, o->protocol};
+		const struct listener *found = listeners_find(ports, &key);
+
+		if (!found)
+			continue;
+		o->port_state =
+			found->state == LISTENING_NO ? OFFERED_PORT_CLOSED : OFFERED_PORT_OPEN;
+		if (o->port_state == OFFERED_PORT_OPEN)
+			return;
+	}
+}
+
 void own_services_follow_ports(
 	struct own_services *o, const struct listeners *ports, const struct target_finder *finder)
 {
@@ -291,6 +324,7 @@ void own_services_follow_ports(
 
 		changed |= only6 != service->listens_only6;
 		service->listens_only6 = only6;
+		note_port(&o->all, service, ports);
 		for (size_t six = 0; six < 2 && !service->options.elsewhere; six++) {
 			const struct service_key port = {six ? o->all.address6 : o->all.address,
 				service->port, service->protocol};
@@ -305,6 +339,8 @@ void own_services_follow_ports(
 	}
 	if (changed)
 		on_checked(o);
+	else
+		units_follow(o->units);
 	checks_follow_ports(o->checks, o->config->check_listening ? ports : NULL);
 }
 
@@ -402,6 +438,7 @@ void own_services_update(struct own_services *o)
 	o->links_read = service_files_links(o->config);
 	timer_at(o->look, now_ns() + LINKS_INTERVAL);
 	service_files_read(o->config, &how, &fresh, &mistakes);
+	units_apply(o->units, &fresh);
 	carry_results(&fresh, &o->list);
 	log_news(o, &fresh, &mistakes);
 	offered_done(&o->list);
@@ -416,6 +453,13 @@ static int on_settled(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	own_services_update(userdata);
 	return 0;
+}
+
+static void on_units(void *userdata)
+{
+	struct own_services *o = userdata;
+
+	timer_at(o->settle, now_ns() + SETTLE);
 }
 
 static int on_look(sd_event_source *source, uint64_t usec, void *userdata)
@@ -487,6 +531,7 @@ int own_services_new(sd_event *loop, const struct config *config, const struct n
 		.inotify = inotify,
 		.file = state_file_new(&own_format, path)};
 	o->checks = checks_new(loop, on_checked, o);
+	o->units = units_new(loop, &o->all, on_units, o);
 	o->io = loop_watch(loop, inotify, on_inotify, o);
 	o->settle = loop_timer(loop, on_settled, o);
 	o->look = loop_timer(loop, on_look, o);
@@ -511,6 +556,7 @@ struct own_services *own_services_free(struct own_services *o)
 	sd_event_source_disable_unref(o->check_leases);
 	close(o->inotify);
 	checks_free(o->checks);
+	units_free(o->units);
 	state_file_free(o->file);
 	offered_done(&o->list);
 	offered_done(&o->tagged);

@@ -15,6 +15,7 @@
 #include "agent/sources/services/database.h"
 #include "agent/sources/services/spelling.h"
 #include "agent/sources/services/words.h"
+#include "agent/table/names.h"
 #include "agent/table/vip_label.h"
 
 /* Bytes of a service's further lines in the document. */
@@ -22,6 +23,7 @@
 #define WITH_LINE_MAX (sizeof("with ") + OPTIONS_TEXT_MAX)
 /* "claim", two times, and what separates them. */
 #define CLAIM_LINE_BYTES 32
+#define SICK_LINE "sick"
 /* In the state. */
 #define IF_PRIMARY_LINE "backup if primary"
 
@@ -34,6 +36,7 @@ static void free_texts(struct offered *o)
 	free(o->routers);
 	free(o->fix);
 	free(o->problem);
+	free(o->unit);
 }
 
 void offered_drop_services(struct offered_list *l)
@@ -88,7 +91,8 @@ static size_t count_bytes(const struct offered *o)
 	return strlen(o->name) + strlen(o->vip) + (o->address.family ? AT_LINE_MAX : 0) +
 		     (options_are_set(&o->options) ? WITH_LINE_MAX : 0) +
 		     (*o->host ? sizeof("host ") + strlen(o->host) : 0) +
-		     (o->owner ? count_tagged_bytes(o) : 0);
+		     (str_starts_with(str_or(o->check, ""), SERVICE_GRPC) ? sizeof(SICK_LINE) : 0) +
+		     (o->owner ? count_tagged_bytes(o) : count_line("why", o->problem));
 }
 
 bool offered_add(struct offered_list *l, const struct offered *o)
@@ -117,10 +121,58 @@ bool offered_add_copy(struct offered_list *l, const struct offered *o)
 	copy.routers = copy_text(o->routers);
 	copy.fix = copy_text(o->fix);
 	copy.problem = copy_text(o->problem);
+	copy.unit = copy_text(o->unit);
 	if (offered_add(l, &copy))
 		return true;
 	free_texts(&copy);
 	return false;
+}
+
+void offered_remove(struct offered_list *l, size_t i)
+{
+	l->n_text -= count_bytes(&l->list[i]);
+	l->n_mistaken -= l->list[i].state == OFFERED_MISTAKEN;
+	free_texts(&l->list[i]);
+	ARRAY_REMOVE(l->list, l->n, i);
+}
+
+struct offered offered_after_crash(const struct offered *o, const char *why)
+{
+	struct offered rest = {.port = o->port,
+		.protocol = o->protocol,
+		.since = o->since,
+		.state = OFFERED_CRASHED,
+		.address = o->address,
+		.options.elsewhere = o->options.elsewhere,
+		.owner = o->owner,
+		.origin = o->origin,
+		.routes = o->routes,
+		.routers = o->routers,
+		.problem = (char *)why,
+		.family = o->family,
+		.file = o->file,
+		.unit = o->unit,
+		.stamp = o->stamp};
+
+	memcpy(rest.name, o->name, sizeof(rest.name));
+	memcpy(rest.vip, o->vip, sizeof(rest.vip));
+	return rest;
+}
+
+bool offered_have_same_vip(const struct offered *a, const struct offered *b)
+{
+	char name_a[NAMES_MAX + 1], name_b[NAMES_MAX + 1];
+	struct vip_label x, y;
+	const char *error;
+
+	if (a->protocol != b->protocol || vip_label_parse(a->vip, &x, &error) < 0 ||
+		vip_label_parse(b->vip, &y, &error) < 0 || x.port != y.port)
+		return false;
+	if (x.address.family || y.address.family)
+		return ip_addr_equal(&x.address, &y.address);
+	return names_mangle(a->vip, x.n_name, name_a, sizeof(name_a)) > 0 &&
+	       names_mangle(b->vip, y.n_name, name_b, sizeof(name_b)) > 0 &&
+	       strcmp(name_a, name_b) == 0;
 }
 
 bool offered_add_claim(struct offered_list *l, const struct claim *c)
@@ -196,7 +248,8 @@ void offered_set_backups(struct offered_list *l)
 				continue;
 			o->options.backup |= may_be_primary(p);
 			/* Its data may be old. This state has weight 0 in all releases. */
-			if (p->words.behind || p->words.astray || (p->words.replaced && may_be_primary(p)))
+			if (p->words.behind || p->words.astray || p->words.data != DATA_PRESUMED ||
+				(p->words.replaced && may_be_primary(p)))
 				o->state = OFFERED_NEVER_PASSED;
 		}
 	}
@@ -509,10 +562,26 @@ static void set_http_check(struct reader *r, const char *value)
 			(int)n_host, host, *file ? " " : "", file);
 }
 
+/* `rest` follows "grpc": nothing, ":SERVICE" or ":/SERVICE". A number would be meant as a port, as in tcp:PORT. */
+static void set_grpc_check(struct reader *r, const char *rest)
+{
+	const char *name = rest + (str_starts_with(rest, ":/") ? 2 : *rest == ':');
+	size_t n = strlen(name);
+
+	if (n > SERVICE_GRPC_NAME_MAX || strpbrk(name, ":/ \t") || (n && strspn(name, "0123456789") == n))
+		complain(r, r->line,
+			"check: write grpc, or grpc:SERVICE with a name of up to %d bytes, such as "
+			"grpc:shop.Cart; it asks the service's own port",
+			SERVICE_GRPC_NAME_MAX);
+	else
+		r->o.check = xasprintf(SERVICE_GRPC "%s", name);
+}
+
 static void set_check(struct reader *r, const char *value)
 {
 	bool http = strncasecmp(value, "http:/", 6) == 0;
 	bool tcp = strcasecmp(value, "tcp") == 0 || strncasecmp(value, "tcp:", 4) == 0;
+	bool grpc = strncasecmp(value, "grpc", 4) == 0 && (!value[4] || value[4] == ':');
 	bool database = database_is_named(value);
 	AUTO_FREE char *quoted = quote_check(value);
 
@@ -521,11 +590,13 @@ static void set_check(struct reader *r, const char *value)
 	else if (strncasecmp(value, "https:", 6) == 0)
 		complain(
 			r, r->line, "check: HTTPS needs a command, such as /usr/bin/curl -fsS URL");
+	else if (grpc)
+		set_grpc_check(r, value + 4);
 	else if (*value != '/' && !tcp && !http && !database)
 		complain(r, r->line,
 			"check: \"%.80s\" is neither tcp nor http:/PATH nor the path of a command; "
 			"write a program with its full path, which \"which NAME\" shows, or "
-			"one of " DATABASE_NAMES,
+			"one of grpc, " DATABASE_NAMES,
 			quoted);
 	else if ((*value == '/' || database) && !r->file->trusted)
 		complain(r, r->line, NOT_TRUSTED,
@@ -686,6 +757,7 @@ static const char *const results[] = {
 	[OFFERED_FAILS] = "bad",
 	[OFFERED_STOPPING] = "stop",
 	[OFFERED_MISTAKEN] = "wrong",
+	[OFFERED_CRASHED] = "",
 };
 
 static const char *const lease_terms[] = {
@@ -710,20 +782,28 @@ static void write_tagged(FILE *f, const struct offered *o)
 		fprintf(f, "family %d\n", o->family == AF_INET ? 4 : 6);
 	if (o->routes)
 		fprintf(f, "routes %s\n", o->routes);
-	if (o->problem)
-		fprintf(f, "why %s\n", o->problem);
+}
+
+static const char *first_word(const struct offered *o)
+{
+	bool hidden = o->state == OFFERED_UNTRIED || o->state == OFFERED_NEVER_PASSED ||
+		      options_hide_backend(&o->options);
+
+	if (o->state == OFFERED_CRASHED)
+		return "crashed";
+	if (o->owner)
+		return "tagged";
+	return hidden ? "offer" : "service";
 }
 
 static void write_service(FILE *f, const struct offered *o)
 {
-	bool hidden = o->state == OFFERED_UNTRIED || o->state == OFFERED_NEVER_PASSED ||
-		      options_hide_backend(&o->options);
-	const char *first = hidden ? "offer" : "service";
+	const char *result = o->outlasts_others ? "stays" : results[o->state];
 	char address[IP_ADDR_STRLEN], options[OPTIONS_TEXT_MAX];
 
-	fprintf(f, "%s %s %u %s %s %" PRIu64 "%s%s\n", o->owner ? "tagged" : first,
+	fprintf(f, "%s %s %u %s %s %" PRIu64 "%s%s\n", first_word(o),
 		o->protocol == IPPROTO_UDP ? "udp" : "tcp", o->port, o->vip, o->name, o->since,
-		*results[o->state] ? " " : "", results[o->state]);
+		*result ? " " : "", result);
 	if (o->address.family)
 		fprintf(f, "at %s\n", ip_addr_format(&o->address, address));
 	if (o->options.primary)
@@ -734,6 +814,8 @@ static void write_service(FILE *f, const struct offered *o)
 		fprintf(f, "host %s\n", o->host);
 	if (o->owner)
 		write_tagged(f, o);
+	if (o->problem)
+		fprintf(f, "why %s\n", o->problem);
 }
 
 static void write_endpoint(FILE *f, const char *word, const struct ip_addr *a, uint16_t port)
@@ -796,6 +878,8 @@ static char *to_text(const struct offered_list *l, bool own)
 			fputs("v6\n", f);
 		if (o->lease.term)
 			write_lease(f, &o->lease, own);
+		if (o->sick)
+			fputs(SICK_LINE "\n", f);
 	}
 	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
 		fprintf(f, "claim %s %s %" PRIu64 " %" PRIu64 "\n", c->owner, c->what, c->since,
@@ -833,10 +917,11 @@ static struct offered *take_service(struct offered_list *l, const char *line)
 	if (sscanf(line, "%8s %3s %u %259s %63s %" SCNu64 " %6s", first, protocol, &port, o.vip,
 		    o.name, &o.since, last) < 5 ||
 		(strcmp(first, "service") != 0 && strcmp(first, "offer") != 0 &&
-			strcmp(first, "tagged") != 0) ||
+			strcmp(first, "tagged") != 0 && strcmp(first, "crashed") != 0) ||
 		port < 1 || port > 65535 || !is_name(o.name))
 		return NULL;
-	o.state = find_state(last, *first != 's');
+	o.state = *first == 'c' ? OFFERED_CRASHED : find_state(last, *first != 's');
+	o.outlasts_others = *first == 'c' && strcmp(last, "stays") == 0;
 	if (*first == 't') { /* until its line "by" */
 		o.owner = (char *)"?";
 		o.origin = (char *)"?";
@@ -980,7 +1065,7 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 {
 	int at = 0;
 
-	if ((o->owner && take_tagged(o, line)) ||
+	if (((o->owner || o->state == OFFERED_CRASHED) && take_tagged(o, line)) ||
 		(own && (take_endpoint(o, line) || take_check_port(o, line) ||
 				take_process(o, line))))
 		return true;
@@ -992,6 +1077,8 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 		strcpy(o->host, options_is_host(line + 5) ? line + 5 : "");
 	else if (strcmp(line, "v6") == 0)
 		o->listens_only6 = true;
+	else if (strcmp(line, SICK_LINE) == 0)
+		o->sick = true;
 	else if (own && strcmp(line, IF_PRIMARY_LINE) == 0)
 		o->backup_if_primary = true;
 	else if (own && strncmp(line, "listener ", 9) == 0)

@@ -7,7 +7,7 @@
  *	vip = redis:6379          ; or 10.200.0.1:6379
  *	port = 6379               ; on this node; the VIP's port if left out
  *	protocol = tcp            ; or udp
- *	check = http:/health      ; or tcp, a URL with another port, or a command; the port has to listen in any case
+ *	check = http:/health      ; or tcp, grpc, a URL with another port, or a command; the port has to listen in any case
  *	check_interval = 30s      ; the pause after a check that has passed
  *	address = 10.0.0.50       ; if it is not this node's
  *	host = shop.example.com   ; for clients outside
@@ -20,10 +20,11 @@
  *	address 2001:db8::5 spare	see node.is_address6_spare
  *	zone rack-1
  *	service tcp 6379 redis:6379 redis 1767225600
- *	at 10.0.0.50			these four belong to the service right before them
+ *	at 10.0.0.50			these five belong to the service right before them
  *	with weight=2
  *	host shop.example.com
  *	v6				it needs the spare address
+ *	sick				see offered.sick
  *
  * The number says when the file was written, in s since 1970. A service with a check has one more word for the last
  * result: "new", "never" (only failures), "ok" or "bad". A line begins with "offer" instead of "service" where nodes of
@@ -45,6 +46,9 @@
  * `routers` (traefik/router.h) replaces `routes`, which has only what a pool of version 0.2.0 may serve. A mistake has those
  * routers that lead to no backend.
  *
+ * An instance that has crashed has the word "crashed", so that older nodes skip it. It has the line `why`, and a container `by`.
+ * The result "stays" is for `outlasts_others`.
+ *
  * agent/base/ini.h has the syntax of the files. Pure.
  */
 #include <stdbool.h>
@@ -63,6 +67,9 @@
 #define SERVICE_VIP_MAX 259 /* a DNS name, colon, port */
 
 #define SERVICE_CHECK_MAX 1000
+/* A check by gRPC is stored as this, and the name of gRPC's service, which has up to so many bytes. */
+#define SERVICE_GRPC "grpc:"
+#define SERVICE_GRPC_NAME_MAX 127
 /* Bytes of the texts of a tagged service. */
 #define SERVICE_OWNER_MAX 140
 #define SERVICE_ORIGIN_MAX 400
@@ -80,6 +87,9 @@ enum offered_state {
 	/* Only of tagged services. These pass if they have no check, and have never passed if one says no. */
 	OFFERED_STOPPING,
 	OFFERED_MISTAKEN, /* it is no service; `vip` and `problem` tell of a tag */
+	/* A container or a unit has crashed. It gets no connections, and is in the table only while its VIP has no other
+	 * backend, unless it has `outlasts_others`. */
+	OFFERED_CRASHED,
 };
 
 /* Where a check asks a port that is not the service's. */
@@ -149,10 +159,16 @@ struct offered {
 	/* It listens at its node's spare IPv6 address, and not at the IPv4 address. Its line is not counted in
 	 * SERVICES_TEXT_MAX, so over 450 such services with the longest texts would not fit into the document. */
 	bool listens_only6;
+	bool sick; /* Its check fails, and the server itself has said that it does not serve. */
 	struct lease lease;
+	/* A crashed unit has not withdrawn this offer. So it is listed beside other hosts' backends too, and degrades the VIP. */
+	bool outlasts_others;
 	/* Only its own node knows the rest. */
 	uint64_t file; /* a hash of the path */
 	unsigned int line;
+	char *unit;     /* The systemd unit that has offered it, or NULL. Owned by the list. */
+	uint64_t stamp; /* With `unit`: a number that changes each time that the unit offers it. */
+	enum { OFFERED_PORT_UNKNOWN, OFFERED_PORT_OPEN, OFFERED_PORT_CLOSED } port_state;
 	bool unclear; /* its pass only holds (sources/local/holds.h), and its check may have failed */
 	bool slow;    /* as in struct check_result */
 	bool kept;   /* its section has a mistake, and this is the last good version */
@@ -197,6 +213,17 @@ void offered_drop_services(struct offered_list *l);
 bool offered_add(struct offered_list *l, const struct offered *o);
 /* The same, but it copies the texts. */
 bool offered_add_copy(struct offered_list *l, const struct offered *o);
+/* Frees service `i`, and closes the gap. */
+void offered_remove(struct offered_list *l, size_t i);
+/* Returns what remains of a service after a crash: no check, options or lease. The texts still belong to `o` and `why`. */
+struct offered offered_after_crash(const struct offered *o, const char *why);
+/* Whether both want the same name or address, port and protocol, however these are spelled. */
+bool offered_have_same_vip(const struct offered *a, const struct offered *b);
+/* Whether its check passes, if it has one, and it is not known to end. */
+static inline bool offered_is_well(const struct offered *o)
+{
+	return o->state == OFFERED_UNCHECKED || o->state == OFFERED_PASSES;
+}
 /* Copies the texts. There is always room for the claims of the list's services. */
 bool offered_add_claim(struct offered_list *l, const struct claim *c);
 
@@ -227,7 +254,7 @@ bool offered_has_addresses(const struct offered_list *l);
 /* Whether a service has `backup = if primary`, and the list has no primary at its port. */
 bool offered_lacks_primary(const struct offered_list *l, const struct offered *o);
 /* Turns each `backup = if primary` into yes or no, by the states of the checks. Without a result it is yes.
- * A barred primary fails there, and so does a standby that is behind or astray. */
+ * A barred primary fails there, and so do a standby that is behind or astray, and a server that may lack data. */
 void offered_set_backups(struct offered_list *l);
 
 /* The id that a service has as a task, such as "redis@10.0.0.5"; the caller frees. */

@@ -48,6 +48,9 @@ void services_set_primary(
 	struct services *s, size_t i, const struct primary_words *now, uint64_t standby_socket);
 const struct check_attempt *services_last_attempt(const struct services *s, const struct offered *o);
 
+/* See hosts_serve_vip(). */
+bool services_others_serve_vip(const struct services *s, const struct offered *o);
+
 /* How many services are offered, by this node and by all. */
 size_t services_count(const struct services *s, size_t *ret_own);
 /* What is wrong in this node's files; and how many services stay in their last good version because of it. */

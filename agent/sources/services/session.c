@@ -103,20 +103,19 @@ static bool has_same_values(const struct session *s, const struct evidence *e)
 	return true;
 }
 
-/* Returns whether the database has free connection slots, according to its latest reply. A check's first query goes to
- * the database itself; a second one would go to a Redis Sentinel. */
-static enum slot_use read_slots(const struct session *s)
+static const char *reply_to(const struct session *s, const struct evidence_question *q)
 {
-	const struct evidence_question *q = &s->members[0]->evidence->questions[0];
 	const struct client *c = find_client(s, q->client);
 
-	return c ? evidence_read_slots(q, c->reply) : SLOTS_UNKNOWN;
+	return c ? c->reply : "";
 }
 
 static void end_round(struct session *s)
 {
-	enum slot_use slots = read_slots(s);
-	const char *file;
+	/* A check's first query goes to the database itself; a second one would go to a Redis Sentinel. */
+	const struct evidence_question *q = &s->members[0]->evidence->questions[0];
+	const char *reply = reply_to(s, q), *file;
+	enum slot_use slots = evidence_read_slots(q, reply);
 
 	for (size_t i = 0; i < s->n_members; i++)
 		if (!has_same_values(s, s->members[i]->evidence)) {
@@ -131,7 +130,7 @@ static void end_round(struct session *s)
 		timer_at(s->timer,
 			s->asked + database_of(s->check, &file)->ask_every_ms * NSEC_PER_MSEC);
 	for (size_t i = 0; i < s->n_members; i++)
-		s->handlers->confirmed(s->members[i]->userdata, s->asked, slots);
+		s->handlers->confirmed(s->members[i]->userdata, s->asked, slots, reply);
 }
 
 static bool awaits_reply(const struct session *s)

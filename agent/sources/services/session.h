@@ -21,7 +21,7 @@ struct session_member;
 /* The session calls these from the loop. They must not add or remove members. */
 struct session_handlers {
 	/* The member's last answer was still right when the server replied to the question sent at `asked`. */
-	void (*confirmed)(void *userdata, nsec_t asked, enum slot_use slots);
+	void (*confirmed)(void *userdata, nsec_t asked, enum slot_use slots, const char *reply);
 	/* The values or the check's file have changed, or the client has ended. */
 	void (*doubted)(void *userdata);
 };

@@ -35,24 +35,43 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 		fputs(" full=yes", f);
 	if (w->system_id)
 		fprintf(f, " system=%" PRIu64, w->system_id);
+	if (w->detached)
+		fputs(" detached=yes", f);
+	if (w->start.run)
+		fprintf(f, " start=%" PRIu64 ",%" PRIu64 ",%" PRIu64, w->start.run, w->start.stored,
+			w->start.applied);
+	if (w->copied.term)
+		fprintf(f, " copied=%" PRIu32 ",%" PRIu64, w->copied.term, w->copied.stored);
+	if (w->data != DATA_PRESUMED)
+		fputs(w->data == DATA_LACKING ? " data=lacking" : " data=unchecked", f);
 	fputc('\n', f);
 }
 
 struct primary_words words_read(const char *line)
 {
 	const char *reign = strstr(line, " reign="), *system_id = strstr(line, " system=");
+	const char *start = strstr(line, " start="), *copied = strstr(line, " copied=");
 	struct primary_words w = {.old = !strstr(line, " says="),
 		.standby = strstr(line, " says=standby"),
 		.behind = strstr(line, " behind=yes"),
+		.detached = strstr(line, " detached=yes"),
 		.astray = strstr(line, " astray=yes"),
 		.unclear = strstr(line, " unclear=yes"),
 		.full = strstr(line, " full=yes"),
 		.replaced = strstr(line, " replaced=yes")};
 
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
+	if (strstr(line, " data="))
+		w.data = strstr(line, " data=lacking") ? DATA_LACKING : DATA_UNCHECKED;
 	if (reign)
 		(void)sscanf(reign, " reign=%9" SCNu32, &w.reign);
 	if (system_id)
 		(void)sscanf(system_id, " system=%20" SCNu64, &w.system_id);
+	if (start && sscanf(start, " start=%20" SCNu64 ",%20" SCNu64 ",%20" SCNu64, &w.start.run,
+			     &w.start.stored, &w.start.applied) != 3)
+		w.start = (struct primary_start){0};
+	if (copied && sscanf(copied, " copied=%9" SCNu32 ",%20" SCNu64, &w.copied.term,
+			      &w.copied.stored) != 2)
+		w.copied = (struct primary_copy){0};
 	return w;
 }

@@ -4,6 +4,7 @@
  * What a node's document says about a server with `primary`, in the line "with" after its options. Pure.
  *
  *	with primary=yes primary=any shaky=yes reign=3000,1,0 replaced=yes says=ok|shaky|standby behind=yes astray=yes unclear=yes full=yes system=ID
+ *		detached=yes start=RUN,STORED,APPLIED copied=TERM,STORED data=unchecked|lacking
  *
  * `says` and the words after it have the real result of the server's check. The words before it make nodes of earlier
  * releases choose the holder that the record names (primary/record.h). Such nodes skip "primary=any", never use a

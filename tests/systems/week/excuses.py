@@ -140,10 +140,11 @@ class Week:
                    for gone in self.out(r, host, (*GONE, "hang")))
 
     def had_no_vipd(self, r, host):
-        """The backend went while the client's vipd was killed or stopped, and no new one is ready yet."""
+        """The backend went while the client's vipd was killed or stopped, and no new one is ready yet. A task of
+        Mesos stays gone, since its successor has another port."""
         return any(away.began - NOTICED <= gone.began for away in self.outages
                    if away.kind == "no vipd" and r["client"] in away.hosts and away.overlaps(r["began"], r["began"])
-                   for gone in self.out(r, host, GONE))
+                   for gone in self.out(r, host, GONE, began=away.began if self.checked else None))
 
     def woke_no_backup(self, r):
         """The main backend has just come back from a silence that was too short for its backup to take over."""

@@ -10,45 +10,36 @@
 #include "tools/vipctl/doctor/facts.h"
 #include "tools/vipctl/doctor/listed.h"
 
-/* How the resolver of this machine is told to ask vipd: by what /etc/resolv.conf names. The rest is in
- * docs/start/dns.md. */
-static char *delegation(const struct facts *f)
-{
-	const char *conf = f->texts[FACT_RESOLV_CONF] ? f->texts[FACT_RESOLV_CONF] : "";
-	const char *server = f->name.server;
-	int address = (int)strcspn(server, strchr(server, '.') ? ":" : "");
-	const char *port = server[address] ? server + address + 1 : "53";
+#define STUB "127.0.0.53" /* Programs ask systemd-resolved at this address. */
 
+/* Returns what to do if this host's resolver does not find a name. The caller frees it. */
+static char *remedy(const struct facts *f)
+{
+	const struct name_servers s = name_servers_parse(f->texts[FACT_RESOLV_CONF]);
+	const char *server = str_or(f->name.server, "127.0.0.61");
 	const char *zone = strstr(f->name.name, NAMES_SUFFIX)
 				   ? NAMES_SUFFIX
 				   : facts_config(f, "services_zone", "vip.internal");
-	const char *device = facts_config(f, "device", "vipd0");
 
 	if (f->is_dcos)
 		return xstrdup(DCOS_NAMES_FIX);
-	if (f->resolved_error && strstr(conf, "nameserver 127.0.0.53"))
+	if (f->resolved_error && name_servers_have(&s, STUB))
 		return xasprintf(RESOLVED_FAILS_FIX "; vipd cannot register with it: %s",
 			json_object_get_string(f->resolved_error));
-	if (strstr(conf, "nameserver 127.0.0.53"))
+	if (f->name.is_caught && !s.by_tcp && f->name.by_system == NAME_SILENT)
+		return xstrdup("check that this host has a route to the servers of "
+			       "/etc/resolv.conf, and that its firewall lets their answers in");
+	if (f->name.is_caught && !s.by_tcp && f->name.by_system == NAME_UNKNOWN &&
+		name_servers_find(&f->name.servers, REPLY_ADDRESS))
+		return xstrdup("check the line `hosts` of /etc/nsswitch.conf: it must lead to dns");
+	if (name_servers_have(&s, STUB))
 		return xasprintf(
 			"run vipd as vipd.service, with resolved = yes and kernel = ipvs; then "
 			"systemd-resolved asks %s, which resolvectl status %s shows",
-			server, device);
-	if (strstr(conf, "nameserver 127.") && strstr(conf, "NetworkManager"))
-		return xasprintf(
-			"for NetworkManager's dnsmasq: echo 'server=/%s/%.*s#%s' > "
-			"/etc/NetworkManager/dnsmasq.d/vipd.conf; systemctl reload NetworkManager. "
-			"docs/start/dns.md has other resolvers",
-			zone, address, server, port);
-	if (strstr(conf, "nameserver 127."))
-		return xasprintf(
-			"for dnsmasq: printf 'bind-dynamic\\nserver=/%s/%.*s#%s\\n' > "
-			"/etc/dnsmasq.d/vipd.conf; systemctl restart dnsmasq. For CoreDNS, "
-			"in its Corefile: %s { forward . %s }",
-			zone, address, server, port, zone, server);
-	return xasprintf(
-		"run vipd-setup-dns, which lets systemd-resolved ask vipd. Or have the name "
-		"servers of /etc/resolv.conf forward %s to %s (docs/start/dns.md)",
+			server, facts_config(f, "device", "vipd0"));
+	return xasprintf("%slet a resolver on this host forward %s to %s, and name only that "
+			 "resolver in /etc/resolv.conf (docs/start/dns.md)",
+		f->name.is_caught && s.by_tcp ? "remove `use-vc` from /etc/resolv.conf; or " : "",
 		zone, server);
 }
 
@@ -69,27 +60,6 @@ static const char *answer_words(enum name_answer a)
 		break;
 	}
 	return "does not answer";
-}
-
-/* Returns whether a lease of dhclient names the first server of /etc/resolv.conf. */
-static bool is_from_dhclient(const struct facts *f)
-{
-	AUTO_FREE char *leases = xstrdup(str_or(f->texts[FACT_LEASES], ""));
-	struct name_servers s = name_servers_parse(f->texts[FACT_RESOLV_CONF]);
-	struct ip_addr a;
-
-	for (char *rest = leases; rest;)
-		if (ip_addr_parse(strsep(&rest, " ,;\n"), &a) == 0 &&
-			ip_addr_equal(&a, &s.addresses[0]))
-			return true;
-	return false;
-}
-
-static const char *dhclient_words(const struct facts *f)
-{
-	return is_from_dhclient(f)
-		       ? "dhclient writes /etc/resolv.conf, at each renewal of its lease"
-		       : NULL;
 }
 
 bool name_works_for_all(const struct name_facts *n)
@@ -115,14 +85,14 @@ static bool judge_mixed_replies(const struct facts *f, struct findings *out)
 		return false;
 	ip_addr_format(culprit, text);
 	if (!knowing) {
-		findings_add(out, SEVERITY_WARNING, dhclient_words(f), SOME_PROGRAMS_FIX,
-			SOME_PROGRAMS_FAIL, text);
+		findings_add(
+			out, SEVERITY_WARNING, NULL, SOME_PROGRAMS_FIX, SOME_PROGRAMS_FAIL, text);
 	} else if (s->rotate) {
 		findings_add(
 			out, SEVERITY_WARNING, NULL, SOME_LOOK_UPS_FIX, SOME_LOOK_UPS_FAIL, text);
 	} else {
 		fix = xasprintf("make %s the first server there", ip_addr_format(knowing, other));
-		findings_add(out, SEVERITY_WARNING, dhclient_words(f), fix,
+		findings_add(out, SEVERITY_WARNING, NULL, fix,
 			"names of VIPs do not resolve on this node: /etc/resolv.conf leads to %s "
 			"first, which does not know them",
 			text);
@@ -150,19 +120,20 @@ static char *describe_answers(const struct facts *f)
 {
 	const struct name_facts *n = &f->name;
 	const struct ip_addr *culprit = name_servers_culprit(&n->servers);
-	const char *dhclient = dhclient_words(f);
 	char text[IP_ADDR_STRLEN];
 
 	return xasprintf("asked for %s, vipd %s, and this node's resolver%s%s %s%s%s%s%s", n->name,
 		answer_words(n->direct), culprit ? " at " : "",
 		culprit ? ip_addr_format(culprit, text) : "", answer_words(n->by_system),
-		n->got ? ": " : "", str_or(n->got, ""), dhclient ? "; " : "", str_or(dhclient, ""));
+		n->got ? ": " : "", str_or(n->got, ""),
+		n->not_caught && !n->is_caught ? "; look-ups are not caught: " : "",
+		n->is_caught ? "" : str_or(n->not_caught, ""));
 }
 
 static void judge_system(const struct facts *f, struct findings *out)
 {
 	const struct name_facts *n = &f->name;
-	AUTO_FREE char *fix = delegation(f), *evidence = describe_answers(f);
+	AUTO_FREE char *fix = remedy(f), *evidence = describe_answers(f);
 
 	if (n->by_system == NAME_WRONG)
 		findings_add(out, SEVERITY_WARNING, evidence,
@@ -178,49 +149,34 @@ static void judge_system(const struct facts *f, struct findings *out)
 			"them to vipd");
 }
 
-/* vipd's own problem name-fails says that the names fail. This adds the cause, which vipd does not know. */
 static void explain_listed(const struct facts *f, struct findings *out)
 {
-	const struct ip_addr *culprit = name_servers_culprit(&f->name.servers);
-	const char *dhclient = dhclient_words(f);
-	char text[IP_ADDR_STRLEN];
+	AUTO_FREE char *fix = remedy(f), *evidence = describe_answers(f);
 
-	if (culprit && !f->name.servers.rotate && (dhclient || f->name.by_system != NAME_RIGHT))
-		findings_add(out, SEVERITY_WARNING, dhclient,
-			dhclient ? "run vipd-setup-dns, which gives dhclient a hook against that"
-				 : NULL,
-			"the server %s of /etc/resolv.conf does not know %s",
-			ip_addr_format(culprit, text), f->name.name);
+	findings_add(out, SEVERITY_WARNING, evidence, fix, "%s does not resolve", f->name.name);
 }
 
-/* Whether a resolv.conf names a server other than `but`. */
-static bool has_server(const char *conf, const char *but)
+/* Returns whether the servers are just this one. */
+static bool is_only(const struct name_servers *s, const char *address)
 {
-	char address[IP_ADDR_STRLEN];
-
-	for (const char *line = conf; line && *line; line = strchr(line, '\n')) {
-		line += *line == '\n';
-		if (sscanf(line, "nameserver %45s", address) == 1 && strcmp(address, but) != 0)
-			return true;
-	}
-	return false;
+	return s->n == 1 && name_servers_have(s, address);
 }
 
 /* Debian's systemd-resolved replaces a static /etc/resolv.conf when it is installed, and has no servers of its own. */
 static void judge_servers(const struct facts *f, struct findings *out)
 {
-	const char *conf = f->texts[FACT_RESOLV_CONF], *uplinks = f->texts[FACT_UPLINKS];
+	const struct name_servers s = name_servers_parse(f->texts[FACT_RESOLV_CONF]);
+	const char *uplinks = f->texts[FACT_UPLINKS];
 
-	if (f->texts[FACT_RESOLVED] && uplinks && !has_server(uplinks, "") &&
-		!has_server(conf, "127.0.0.53"))
+	if (f->texts[FACT_RESOLVED] && uplinks && !name_servers_parse(uplinks).n &&
+		(!s.n || is_only(&s, STUB)))
 		findings_add(out, SEVERITY_WARNING, "resolvectl dns shows no other server",
 			"name this host's servers in /etc/systemd/resolved.conf, as DNS=ADDRESS; "
 			"systemctl restart systemd-resolved",
 			"no other names resolve: systemd-resolved has only vipd to ask");
-	else if (f->name.server && has_server(conf, "") && !has_server(conf, f->name.server))
+	else if (f->name.server && is_only(&s, f->name.server))
 		findings_add(out, SEVERITY_WARNING, "vipd forwards nothing",
-			"put this host's servers back, and let a resolver ask vipd "
-			"(docs/start/dns.md)",
+			"put this host's servers back (docs/start/dns.md)",
 			"no other names resolve: /etc/resolv.conf names only vipd");
 }
 
@@ -228,27 +184,15 @@ static void judge_servers(const struct facts *f, struct findings *out)
  * at a loopback address as a global one, too. */
 static void judge_other_names(const struct facts *f, struct findings *out)
 {
-	AUTO_FREE char *line = xasprintf("nameserver %s\n", str_or(f->name.server, "127.0.0.61"));
+	const struct name_servers uplinks = name_servers_parse(f->texts[FACT_UPLINKS]);
 
-	if (f->texts[FACT_RESOLVED] && strstr(str_or(f->texts[FACT_UPLINKS], ""), line))
+	if (f->texts[FACT_RESOLVED] &&
+		name_servers_have(&uplinks, str_or(f->name.server, "127.0.0.61")))
 		findings_add(out, SEVERITY_WARNING, "/run/systemd/resolve/resolv.conf names it",
 			"remove that DNS= from /etc/systemd/resolved.conf and resolved.conf.d/; "
 			"systemctl restart systemd-resolved. vipd.service needs no such line",
 			"other names may not resolve: vipd is a global server of systemd-resolved, "
 			"which then ignores the servers in /etc/resolv.conf");
-	FOR_ITEMS (l, get(get(f->status, "dns"), "listen")) {
-		const char *a = get_text(l, "address", "::1");
-
-		if (get_int(l, "port") == 53 && strncmp(a, "127.", 4) != 0 && strcmp(a, "::1") != 0)
-			findings_add(out, SEVERITY_NOTE, NULL,
-				"let dnsmasq or systemd-resolved listen there instead "
-				"(docs/start/dns.md, "
-				"Containers)",
-				"a container that has %s as its name server resolves no other "
-				"names: "
-				"vipd forwards nothing",
-				a);
-	}
 }
 
 /* Both programs take the multicast address of vipd's link for one of the host. They fail only at their next start. */
@@ -280,16 +224,19 @@ static void judge_node(const struct facts *f, struct findings *out)
 	judge_binds(f, out);
 	judge_servers(f, out);
 	judge_other_names(f, out);
+	/* The problem name-fails does not say why look-ups are not caught, nor which server fails. */
 	if (f->status && !listed_is_well(f, out)) {
-		if (listed_has(f, "name-fails"))
+		if (listed_has(f, "name-fails") && n->name && n->by_system != NAME_RIGHT &&
+			n->by_system != NAME_WRONG)
 			explain_listed(f, out);
 		return;
 	}
-	if (!n->server) /* vipd serves no names, so another program does. */
+	if (!n->server && !n->is_caught) /* vipd serves no names, so another program does. */
 		return;
 	if (!n->name) {
 		findings_add(out, SEVERITY_OK, NULL, NULL,
-			"vipd answers on %s; there is no named VIP yet to test with", n->server);
+			"vipd answers%s%s; there is no named VIP yet to test with",
+			n->server ? " on " : "", str_or(n->server, ""));
 		return;
 	}
 	if (n->direct == NAME_RIGHT || n->direct == NAME_NOT_ASKED) {

@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #include "agent/base/sockaddr.h"
-#include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "gossip/gossip.h"
 #include "ipvs/netns.h"
@@ -356,12 +355,11 @@ bool probe_is_elsewhere(json_object *names)
 
 static void ask_each_server(struct name_facts *name)
 {
-	AUTO_FREE char *text = file_content(_PATH_RESCONF);
 	struct server_question list[NAME_SERVERS_MAX];
 	enum server_answer answers[NAME_SERVERS_MAX];
 	struct name_servers *s = &name->servers;
 
-	*s = name_servers_parse(text);
+	*s = name_servers_read(_PATH_RESCONF);
 	for (size_t i = 0; i < s->n; i++)
 		list[i] = (struct server_question){s->addresses[i], 0, &answers[i], &s->replies[i]};
 	probe_servers(name, list, s->n);
@@ -375,7 +373,7 @@ void probe_name(struct name_facts *name)
 	name->direct = name->by_system = NAME_NOT_ASKED;
 	if (res_ninit(&resolver) < 0)
 		return;
-	if (aim(&resolver, name->server))
+	if (name->server && aim(&resolver, name->server))
 		name->direct = query(&resolver, name);
 	res_nclose(&resolver);
 	memset(&resolver, 0, sizeof(resolver));
@@ -403,9 +401,7 @@ static void hear_server(int fd, const struct name_facts *name, const struct serv
 	ssize_t n = recv(fd, message, sizeof(message), 0);
 	enum name_reply reply = n < 0 ? REPLY_FAILURE : read_reply(message, (size_t)n, name, got);
 
-	if (n < 0)
-		*q->answer = SERVER_CLOSED;
-	else
+	if (n >= 0)
 		*q->answer = strcmp(got, name->address) == 0 ? SERVER_RIGHT : SERVER_IGNORANT;
 	if (q->reply)
 		*q->reply = reply;

@@ -7,20 +7,14 @@
 #include "agent/base/util.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/client.h"
-#include "tools/vipctl/distance.h"
+#include "tools/vipctl/drain_count.h"
 
-/*
- * A count of zero connections is trusted only this long after the drain began. Each node counts its connections once a
- * second, and needs a moment to tell the others.
- */
-#define COUNTED_AFTER (3 * NSEC_PER_SEC)
-#define ASK_EVERY_US 250000
 /*
  * `vipctl withdraw` drains a service before it removes it, which ends the drain. In case the command dies in between,
  * the drain expires this many seconds after the command's longest wait.
  */
 #define DRAIN_MARGIN 5
-/* The time that vipd needs to notice that a service is withdrawn, and to tell the other nodes. */
+/* The longest wait for vipd to notice that a service is withdrawn. */
 #define NOTICE_TIME NSEC_PER_SEC
 #define NOTICE_EVERY_US 20000
 
@@ -36,10 +30,16 @@ static bool is_backend(const struct offer_drain *d, json_object *b)
 
 /* The progress of a backend's drain, over all its VIPs. All fields are false if vipd does not answer. */
 struct progress {
-	bool drained, moved;
+	json_object *drain; /* The drain that lists the backend, or NULL. Owned. */
+	bool moved;
 	/* The backend still has connections. VIPs with no other backend do not count, as they keep sending new ones. */
 	bool connected;
 };
+
+static void progress_done(struct progress *p)
+{
+	json_object_put(p->drain);
+}
 
 /* Asks vipd how far the backend's drain has got. All drains are searched, since one of the whole node may list it. */
 static struct progress ask_progress(const struct offer_drain *d)
@@ -51,7 +51,7 @@ static struct progress ask_progress(const struct offer_drain *d)
 		FOR_ITEMS (b, get(drain, "backends")) {
 			if (!is_backend(d, b))
 				continue;
-			p.drained = true;
+			p.drain = p.drain ?: json_object_get(drain);
 			p.moved |= !get_bool(b, "used");
 			p.connected |= !get_bool(b, "used") && get_int(b, "connections") > 0;
 		}
@@ -94,13 +94,11 @@ struct offer_drain offer_drain_begin(
 			"without a drain\n",
 			service->vip);
 	while (d.backend && now_ns() - begun < seconds * NSEC_PER_SEC) {
-		struct progress p = ask_progress(&d);
+		CLEANUP(progress_done) struct progress p = ask_progress(&d);
 
-		d.moved = p.moved;
-		if (!p.moved ||
-			(!p.connected && distance_is_overdue(socket, begun + COUNTED_AFTER)))
+		if (!p.moved || (!p.connected && drain_is_counted(socket, p.drain)))
 			break;
-		usleep(ASK_EVERY_US);
+		drain_pause(p.drain);
 	}
 	return d;
 }
@@ -112,7 +110,12 @@ void offer_drain_end(struct offer_drain *d)
 	/*
 	 * Wait until vipd has noticed the withdrawal. A service that is offered again before that would stay drained.
 	 */
-	while (d->backend && now_ns() < end && (d->moved || ask_progress(d).drained))
+	while (d->backend && now_ns() < end) {
+		CLEANUP(progress_done) struct progress p = ask_progress(d);
+
+		if (!p.drain)
+			break;
 		usleep(NOTICE_EVERY_US);
+	}
 	free(STEAL(d->backend));
 }

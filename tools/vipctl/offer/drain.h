@@ -10,7 +10,6 @@
 struct offer_drain {
 	const char *socket;
 	char *backend; /* This is the drained backend as ADDRESS:PORT, or NULL. */
-	bool moved;    /* For at least one VIP, other backends now get the new connections. */
 };
 
 /* Drains the service, and waits up to `seconds` for its connections to end. If vipd does not

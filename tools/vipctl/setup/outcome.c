@@ -63,25 +63,20 @@ static void wait_until_settled(const char *socket, enum company company)
 }
 
 /*
- * Tests whether this host resolves the names of VIPs, and retries while systemd-resolved may still be learning of them.
- * A new cluster has no VIP, so the test then uses "ns.ZONE", the name of vipd's name server.
+ * Looks a name up through this host's resolver, also in a cluster without any VIP. It retries while systemd-resolved may
+ * still be learning of vipd's zones.
  */
-static void ask_name(struct facts *f, const char *zone)
+static void ask_name(struct facts *f)
 {
 	struct name_facts *n = &f->name;
 
-	if (!n->server)
-		return;
-	if (!n->name) {
-		n->name = xasprintf("ns.%s", zone);
-		n->address = xstrndup(n->server, strcspn(n->server, ":"));
-		probe_name(n);
-		/* If vipd itself does not answer for the name yet, there is nothing to test with. */
-		if (n->direct != NAME_RIGHT) {
-			free(STEAL(n->name));
-			return;
-		}
+	if (!n->name && n->server) {
+		facts_choose_fixed_name(f);
+		if (n->name)
+			probe_name(n);
 	}
+	if (!n->name)
+		return;
 	for (int i = 0; i < NAME_TRIES && f->texts[FACT_RESOLVED] && n->by_system != NAME_RIGHT &&
 			n->by_system != NAME_SILENT;
 		i++) {
@@ -216,7 +211,7 @@ bool outcome_find(
 
 	wait_until_settled(socket, company);
 	facts_gather(&f, socket);
-	ask_name(&f, config->services_zone);
+	ask_name(&f);
 	works = f.status && add_membership(&f, company, out);
 	out->check = "link";
 	check_link(&f, out);
@@ -224,6 +219,9 @@ bool outcome_find(
 	if (name_works_for_all(&f.name))
 		findings_add(out, SEVERITY_OK, NULL, NULL, "names that end with .%s resolve",
 			config->services_zone);
+	else if (works && !f.name.name && (f.name.server || f.name.is_caught))
+		findings_add(out, SEVERITY_NOTE, NULL, "run vipctl doctor later",
+			"no look-up was tested, because vipd does not know the services yet");
 	if (config->ingress_public)
 		add_public(config, out);
 	works &= !add_troubles(&f, works, out);

@@ -68,7 +68,7 @@ void why_try_name(
 		findings_add(found, severity, NULL, NAMES_FAIL_FIX, NAMES_FAIL,
 			get_text(names, "file", "?"));
 	else if (fails)
-		findings_add(found, severity, NULL, "vipctl doctor says how to set up the resolver",
+		findings_add(found, severity, NULL, "vipctl doctor says why, and what to do",
 			"programs on this node cannot resolve the name");
 	else if (answer == NAME_SILENT)
 		findings_add(found, have_resolved ? SEVERITY_WARNING : SEVERITY_NOTE, NULL,

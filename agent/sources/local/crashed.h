@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Keeps the services of a container that has crashed, until another instance has replaced it. Pure. */
+#include "agent/sources/local/tags.h"
+
+/* Adds the services that the last reading had of the container `id` as OFFERED_CRASHED, except those that are replaced.
+ * Call it after all running instances were added. `why` says how the container has ended. If it is NULL, that is not
+ * known yet, and the services only get no connections. */
+void crashed_keep(struct reading *r, const char *id, const char *why);

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/*
+ * The chains of vipd's table that hand vipd the look-ups of its names, to whichever server they were addressed.
+ *
+ *   chain look-ups          takes the host's own DNS queries by UDP to `zones`, and the copies to vipd's queue
+ *   chain look-ups-guests   takes those that come from a bridge of containers to `zones`
+ *   chain zones             finds a zone in the question. nftables compares only at fixed places, so each place has a rule
+ *   chain catch             makes a copy of the query, and discards the original
+ *   chain unanswered        answers a copy with SERVFAIL if nobody has the queue
+ *
+ * vipd reads the copy with its addresses, and answers in the server's name (look_up_queue.h). So nothing is translated
+ * or tracked, the rules have no state to lose, and vipd needs no port that a neighbour could reach.
+ *
+ * The original must not wait in the queue: it counts against the send buffer of the client, whose other look-ups would
+ * stall while vipd hangs. Nor can it be dropped, which fails the client's send(). So it goes to a second queue, which
+ * nobody reads.
+ *
+ * The rules do not follow the labels of a name. So they also take a name with the zone's bytes inside a label, which no
+ * host name can have. vipd refuses it. Before Linux 5.16 they miss names of more than 245 characters.
+ */
+#include "bridges.h"
+#include "model.h"
+
+struct nft_writer;
+
+#define LOOK_UPS_QUEUE 61420
+/* The packet mark of vipd's answers, which must not be tracked, and that of a query which is not to be caught. */
+#define LOOK_UPS_MARK_ANSWER 0x76697066
+#define LOOK_UPS_MARK_PASS 0x76697067
+
+#define LOOK_UPS_ZONES_MAX 5
+#define LOOK_UPS_DIRECT_MAX 32
+#define LOOK_UPS_NAME_MAX 255
+
+/* Unused bytes are zero, so that two can be compared up to `passed`. */
+struct look_ups {
+	size_t n_zones; /* With 0 there are no chains. */
+	/* A zone is in DNS' form, and the string's NUL is the root's label. */
+	char zones[LOOK_UPS_ZONES_MAX][LOOK_UPS_NAME_MAX + 1];
+	/* Queries to these addresses pass, because vipd listens there. */
+	struct ip_addr direct[LOOK_UPS_DIRECT_MAX];
+	/* Queries from these bridges pass: they are of internal networks, or only named like those of containers. */
+	struct bridges passed;
+	/* Each chain costs every packet some time. So `look-ups-guests` exists only if the host has such a bridge, or vipd
+	 * does not run, and `unanswered` only in that second case. */
+	bool has_guests, is_unattended;
+};
+
+/* Adds the chains to a table that lacks them. */
+void look_ups_put(struct nft_writer *w, const struct look_ups *l);
+/* Replaces those that the table has. With any zone, it makes the table if that is missing. */
+void look_ups_put_anew(struct nft_writer *w, const struct look_ups *l);

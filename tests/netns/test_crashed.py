@@ -1,0 +1,278 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A container or a unit that has crashed stays listed while it is the last instance. A script stands in for systemctl;
+tests/package has the real systemd."""
+import json
+import os
+import signal
+
+import pytest
+from cluster import wait_until
+from port import PORT
+from programs import Docker, Podman
+from prometheus import Prometheus
+from public import make_autocert, start_haproxy
+from services import Services, new_boot
+from tagged import backends, running, used, wait_health, wait_state, wait_used
+from test_keep import Host
+from vipctl import text_on
+
+SYSTEMCTL = """#!/bin/sh
+cd "$(dirname "$0")"
+case $* in
+list-jobs*) cat jobs ;;
+*BindsTo*) cat bound ;;
+*) shift 3; for unit; do cat "$unit"; echo; done ;;
+esac 2>/dev/null
+"""
+
+
+class Systemd:
+    """What systemctl says on a node."""
+
+    def __init__(self, node):
+        self.dir = node.dir / "systemd"
+        self.dir.mkdir()
+        (self.dir / "systemctl").write_text(SYSTEMCTL)
+        (self.dir / "systemctl").chmod(0o755)
+        self.path = f"{self.dir}:{os.environ['PATH']}"
+
+    def set(self, unit, result, kind="simple"):
+        (self.dir / unit).write_text(f"Type={kind}\nResult={result}\nId={unit}\n")
+
+
+def wait_crashed(node, vip, *words):
+    wait_health(node, vip, "crashed")
+    wait_until(lambda: not used(node, vip) and vip.split(":")[0] in node.get("/v1/status")["summary"],
+               f"status names {vip}")
+    for command in "vip", "why":
+        text = text_on(node, command, vip).lower()
+        assert all(word in text for word in ("down", "crashed", *words)), text
+
+
+def wait_gone(node, vip):
+    wait_until(lambda: not backends(node, vip), f"{vip} is gone", 60)
+
+
+@pytest.mark.quick
+@pytest.mark.overlay(nodes=2)
+def test_a_unit_that_crashes_runs_no_withdraw(overlay):
+    node, client = overlay.nodes
+    services, host, systemd = Services(overlay), Host(node), Systemd(node)
+
+    def start():
+        services.start(node, before=["env", f"PATH={systemd.path}"])
+
+    def offer(unit, port, vip="web:80"):
+        host.vipctl("offer", vip, f"--port={port}", unit=unit)
+    start()
+    services.start(client)
+    systemd.set("script.service", "exit-code", kind="oneshot")
+    systemd.set("new.service", "signal")
+    offer("script.service", 8082, "late:80")
+    offer("new.service", 8083)
+    wait_crashed(client, "web:80", "unit new.service has failed", "vipctl withdraw web.vip.internal:80 --port=8083")
+    wait_health(client, "late:80", "healthy")
+    services.write(client, "[web]\nvip = web:80\nport = 8080\n")
+    wait_until(lambda: "1/2" in text_on(client, "vips", "web"), "the other host serves")
+    assert "degraded: an instance has crashed" in text_on(client, "vips", "web")
+    services.remove(client)
+
+    systemd.set("new.service", "success")  # as after reset-failed
+    offer("old.service", 8080)
+    wait_health(client, "web:80", "healthy")
+    wait_until(lambda: "replaced" in (node.dir / "own-services").read_text(), "vipd has noted the successor")
+    node.stop()
+    host.vipctl("withdraw", "web:80", "--port=8080")
+    start()
+    wait_gone(client, "web:80")
+    offer("new.service", 8083)
+    wait_health(client, "web:80", "healthy")
+
+
+@pytest.mark.overlay(nodes=2)
+def test_a_unit_withdraws_because_of_a_crash(overlay):
+    node, client = overlay.nodes
+    services, host, systemd = Services(overlay), Host(node), Systemd(node)
+
+    def offer_and_stop(result):
+        host.vipctl("offer", "web:8080", unit="offer.service")
+        host.vipctl("withdraw", "web:8080", unit="offer.service", SERVICE_RESULT=result, PATH=systemd.path)
+        return host.files()
+    services.start()
+    (systemd.dir / "bound").write_text("other.mount app.service\n")
+    systemd.set("app.service", "success")
+    assert not offer_and_stop("success")
+    systemd.set("offer.service", "exit-code")
+    assert offer_and_stop("exit-code")
+    (systemd.dir / "jobs").write_text("7 offer.service stop running\n")
+    assert not offer_and_stop("exit-code")
+
+    systemd.set("app.service", "core-dump")
+    assert offer_and_stop("success")
+    wait_crashed(client, "web:8080", "unit app.service has failed")  # although another program has its port
+    services.write(client, "[web]\nvip = web:8080\n")
+    wait_health(node, "web:8080", "healthy")
+    wait_until(lambda: text_on(node, "status").startswith("OK"), "status is OK")
+    services.remove(client)
+    node.stop()
+    services.start(node)
+    wait_crashed(node, "web:8080")
+    assert "removes the offer of unit offer.service" in host.vipctl("withdraw", "web:8080")
+    wait_gone(client, "web:8080")
+
+
+def serve(docker, name, vip="web:80"):
+    docker.serve(name, "-l", f"vipd.vip={vip}", "-p", "80")
+
+
+def start(services, docker, **more):
+    if isinstance(docker, Podman):
+        more["before"] = docker.beside()
+    services.start(docker.node, **docker.options(), **more)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("kind", [Docker, Podman])
+def test_a_crashed_container_stays_until_it_is_replaced_or_removed(overlay, kind):
+    host, client = overlay.nodes
+    services = Services(overlay)
+
+    def crash(name):
+        wait_used(client, "web:80", 1)
+        docker.docker("kill", name)
+        wait_crashed(client, "web:80", f"container {name} has ended with status 137", "docker rm")
+    with running(kind, host) as docker:
+        start(services, docker)
+        services.start(client)
+        serve(docker, "one")
+        crash("one")
+        client.stop()
+        host.stop(signal.SIGKILL)
+        if kind is Docker:
+            new_boot(host)
+        start(services, docker)
+        services.start(client)
+        wait_state(host, "ok")
+        wait_crashed(client, "web:80")
+        docker.docker("start", "one")
+        crash("one")
+
+        serve(docker, "two")
+        crash("two")
+        docker.docker("rm", "two")
+        wait_gone(client, "web:80")
+
+        docker.docker("start", "one")
+        crash("one")
+        services.write(client, "[web]\nvip = web:80\nport = 8080\n")
+        wait_health(host, "web:80", "healthy")
+        wait_until(lambda: not host.get("/v1/status")["local_sources"][0]["services"], "it is replaced", 60)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("kind", [Docker, Podman])
+def test_a_container_that_is_stopped_has_not_crashed(overlay, kind):
+    host, client = overlay.nodes
+    services = Services(overlay)
+    traps = {"clean": "exit 0", "java": "exit 143", "deaf": ""}
+    if kind is Docker:  # Podman 4.3 often logs no event for a stop
+        traps["error"] = "exit 1"
+
+    def run_all():
+        for name in traps:
+            docker.docker("start", name)
+            wait_health(client, f"{name}:80", "healthy")
+    with running(kind, host) as docker:
+        for name, trap in {**traps, "old": "exit 1"}.items():
+            docker.docker("create", "--name", name, "-l", f"vipd.vip={name}:80", "-p", "80", docker.image,
+                          "busybox", "sh", "-c", f"trap '{trap}' TERM; busybox sleep 1000 & wait; wait")
+        docker.docker("start", "old")
+        docker.docker("kill", "old")
+        start(services, docker)
+        services.start(client)
+        run_all()
+        docker.docker("stop", "-t", "1", *traps)
+        for name in *traps, "old":
+            wait_gone(client, f"{name}:80")
+        if kind is Podman:
+            del traps["deaf"]
+        run_all()
+        host.stop()
+        docker.docker("stop", "-t", "1", *traps)
+        start(services, docker)
+        for name in traps:
+            wait_gone(client, f"{name}:80")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_an_alert_fires_while_a_container_waits_for_its_restart_or_removal(overlay, tmp_path):
+    host, client = overlay.nodes
+    services, target = Services(overlay), f"{client.address}:{PORT}"
+    with running(Docker, host) as docker, Prometheus(tmp_path, client.netns, [target]) as prometheus:
+        start(services, docker)
+        services.start(client, http_listen=target)
+        (docker.dir / "flags").mkdir()
+        docker.docker("run", "-d", "--name", "one", "-l", "vipd.vip=web:80", "-p", "80", "--restart=on-failure",
+                      "-v", f"{docker.dir}/flags:/flags", docker.image, "busybox", "sh", "-c",
+                      "until busybox test -e /flags/fail; do busybox sleep 0.1; done; exit 3")
+        wait_health(client, "web:80", "healthy")
+        (docker.dir / "flags" / "fail").touch()
+        wait_until(lambda: int(docker.docker("inspect", "-f", "{{.RestartCount}}", "one")) >= 8, "a long pause", 120)
+        wait_crashed(client, "web:80", "status 3")
+        prometheus.wait_alert("VipdVipsDown")
+        docker.docker("rm", "-f", "one")
+        prometheus.wait_over("VipdVipsDown")
+
+
+def start_node(node, key, **options):
+    node.start_vipd(kernel="none", masters=None, key_file=key, contacts=node.cluster.nodes[0].address, ipv6="no",
+                    **options)
+
+
+def start_pool(node, key, **options):
+    """Starts vipd with a pool for labels."""
+    folder, file = node.dir / "ingress", node.dir / "pool.json"
+    folder.mkdir()
+    make_autocert(node, folder)
+    start_node(node, key, ingress_role="slave_public", ingress_dir=folder, **options)
+    start_haproxy(node, folder)
+    file.write_text(json.dumps({"name": "edge", "haproxyGroups": ["external"],
+                                "haproxy": {"frontends": [{"bindPort": 80, "protocol": "HTTP"}]}}))
+    node.vipctl("pool", "create", str(file))
+
+
+def standings(node):
+    return [site["standing"] for site in node.status()["sites"]["list"]]
+
+
+@pytest.mark.long
+def test_the_site_of_a_crashed_unit_is_down(own_cluster):
+    public, node = own_cluster.nodes
+    key, host, systemd = own_cluster.new_key(), Host(node), Systemd(node)
+    start_pool(public, key)
+    start_node(node, key, under=["env", f"PATH={systemd.path}"], offers_dir=node.dir / "offers")
+    systemd.set("app.service", "signal")
+    host.vipctl("offer", "web:8080", "--host=shop.test", unit="app.service")
+    wait_until(lambda: "crashed" in public.vipctl("vips", json=False).stdout, "vipd knows of the crash")
+    wait_until(lambda: standings(public) == ["down"], "the site is down")
+
+
+@pytest.mark.long
+def test_a_site_on_another_host_replaces_a_crashed_container_with_other_labels(own_cluster):
+    """Such a container has a VIP that vipd makes up from its labels."""
+    public, node = own_cluster.nodes
+    key = own_cluster.new_key()
+    for n in public, node:
+        n.run("ip route del default")
+    with running(Docker, public) as new, running(Docker, node) as old:
+        start_pool(public, key, **new.options())
+        start_node(node, key, **old.options())
+        old.serve("shop-1", "-l", "vipd.host=shop.test", "-p", "80")
+        wait_until(lambda: standings(public) == ["ok"], "the site works")
+        old.docker("kill", "shop-1")
+        wait_until(lambda: "crashed" in public.vipctl("vips", json=False).stdout, "vipd knows of the crash")
+        new.serve("shop-2", "-l", "vipd.host=shop.test,www.shop.test", "-p", "80")
+        wait_until(lambda: "crashed" not in public.vipctl("vips", json=False).stdout, "it is replaced", 60)

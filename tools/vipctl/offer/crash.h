@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later */
+#pragma once
+/* Asks systemd whether a unit has crashed. Without an answer, it has not. */
+#include <stdbool.h>
+
+/* `unit` is a whole name, such as "app@8080.service". */
+bool offer_unit_has_failed(const char *unit);
+/* For a `withdraw` in the ExecStop or ExecStopPost of `unit`, as offer_unit() names it. Returns the unit whose crash is
+ * the cause: this one, or one that it is bound to. Returns NULL for an orderly stop. Caller frees. */
+char *offer_find_crash(const char *unit);
