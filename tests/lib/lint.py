@@ -47,6 +47,16 @@ def changed_files():
     return None
 
 
+@functools.cache
+def commands_for_clang(build):
+    """A folder with the build's commands, less an option of GCC that clang-tidy would refuse."""
+    folder = pathlib.Path(build, "tidy")
+    folder.mkdir(exist_ok=True)
+    commands = pathlib.Path(build, "compile_commands.json").read_text()
+    (folder / "compile_commands.json").write_text(commands.replace(" -fzero-init-padding-bits=all", ""))
+    return folder
+
+
 def linters(path, build):
     """{name: command} for this file. Scripts without a suffix are known by their first line."""
     with path.open("rb") as file:
@@ -54,7 +64,7 @@ def linters(path, build):
     if path.suffix in (".c", ".h"):
         # -w: the compilers' warnings belong to the build, which knows the options of each compiler.
         return {"clang-format": ["clang-format", "--dry-run", "--Werror"],
-                "clang-tidy": ["clang-tidy", "--quiet", "-p", build, "--extra-arg=-w"]}
+                "clang-tidy": ["clang-tidy", "--quiet", "-p", commands_for_clang(build), "--extra-arg=-w"]}
     if path.suffix == ".py" or re.match(rb"#!.*\bpython", first_line):
         found = {"flake8": [sys.executable, "-m", "flake8", "--max-line-length=120"]}
         if path.parts[0] != "tests":

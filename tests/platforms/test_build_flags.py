@@ -72,7 +72,7 @@ def test_the_package_with_the_flags_of_ubuntu(tmp_path, monkeypatch):
 
 def test_the_libraries_of_debian_11(tmp_path):
     """It has the json-c of Ubuntu 22.04. Its glibc and libsystemd are too old, so these come from Debian 12."""
-    root, build, triplet = tmp_path / "root", tmp_path / "build", output("gcc -dumpmachine")
+    root, build, triplet = tmp_path / "root", tmp_path / "build", output("/usr/bin/gcc -dumpmachine")
     extract("bullseye", root, [name for name in output("tools/deps --list build").split() if name.endswith("-dev")])
     extract("bookworm", tmp_path / "newer", ["libc6-dev", "libsystemd-dev"])
     libraries = f"{root}/lib/{triplet}:{root}/usr/lib/{triplet}"
@@ -84,7 +84,7 @@ def test_the_libraries_of_debian_11(tmp_path):
         if link.is_symlink() and (target := link.readlink()).is_absolute():
             link.unlink()
             link.symlink_to(f"{root}{target}")
-    set_up(build, ["--buildtype=plain"], CC=f"gcc --sysroot={root}", LDFLAGS=f"-Wl,-rpath-link,{libraries}",
+    set_up(build, ["--buildtype=plain"], CC=f"/usr/bin/gcc --sysroot={root}", LDFLAGS=f"-Wl,-rpath-link,{libraries}",
            CFLAGS="-Wno-discarded-qualifiers",  # libnl 3.4 lacks some `const`
            PKG_CONFIG_SYSROOT_DIR=str(root), PKG_CONFIG_LIBDIR=f"{root}/usr/lib/{triplet}/pkgconfig")
     assert f"{root}/usr/lib/{triplet}/libjson-c.so" in (build / "build.ninja").read_text()

@@ -30,7 +30,8 @@ char *f(int keep)
 def lint(tmp_path):
     """Lints a tree of these files, and returns the failed checks as "LINTER PATH"."""
     def run(files, exempt="", options=()):
-        commands = [{"directory": str(tmp_path), "file": "a.c", "arguments": ["cc", f"-I{REPO}", "-c", "a.c"]}]
+        commands = [{"directory": str(tmp_path), "file": "a.c",
+                     "command": f"cc -I{REPO} -fzero-init-padding-bits=all -c a.c"}]
         files = {"tests/lint-exempt.txt": exempt, "build/compile_commands.json": json.dumps(commands), **files}
         for name, text in files.items():
             (tmp_path / name).parent.mkdir(exist_ok=True)
