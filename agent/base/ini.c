@@ -2,6 +2,7 @@
 #include "agent/base/ini.h"
 
 #include <ctype.h>
+#include <sys/param.h>
 
 #include "agent/base/util.h"
 
@@ -84,11 +85,18 @@ char *ini_value(char *text)
 
 char *ini_unquote_items(char *text)
 {
+	/* No closing quote of a kind is left before this offset, so each byte is searched only once for it. */
+	size_t searched[ARRAY_SIZE(quotes)] = {0}, length = strlen(text);
+
 	for (char *s = text; *(s += strspn(s, ", \t")); s += strcspn(s, ", \t"))
 		for (size_t i = 0; i < ARRAY_SIZE(quotes); i++) {
 			size_t n = match(s, quotes[i].open);
-			char *end = n ? strstr(s + n, quotes[i].close) : NULL;
+			char *end;
 
+			if (!n)
+				continue;
+			end = strstr(MAX(s + n, text + searched[i]), quotes[i].close);
+			searched[i] = end ? (size_t)(end - text) : length;
 			if (end) {
 				memset(s, ' ', n);
 				memset(end, ' ', strlen(quotes[i].close));
