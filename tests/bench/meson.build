@@ -55,6 +55,9 @@ benchmark('promotion', python, args: [files('bench_promotion.py')],
 # How long vipctl takes, beside the last release, as root; three minutes.
 benchmark('waiting', python, args: [files('bench_waiting.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl, helloworld], timeout: 900)
+# Long lists in vipd.conf and thousands of containers, beside the last release, as root.
+benchmark('large-inputs', python, args: [files('bench_large_inputs.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd], timeout: 900)
 benchmark('facts', python, args: [files('bench_facts.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [facts_node, vipctl], timeout: 300)
 # As root, in a network namespace of its own; half a minute.
