@@ -31,9 +31,9 @@ static void expect_same(const struct apps *a, const struct apps *b)
 	static char x[TEXT_MAX], y[TEXT_MAX];
 
 	for (unsigned int i = 0; i < APPS_BUCKETS; i++) {
-		size_t n = apps_write(a, i, x, sizeof(x));
+		size_t n = apps_write(a, i, x, sizeof(x), NULL);
 
-		if (apps_write(b, i, y, sizeof(y)) != n || memcmp(x, y, n) != 0)
+		if (apps_write(b, i, y, sizeof(y), NULL) != n || memcmp(x, y, n) != 0)
 			abort();
 	}
 }
@@ -44,7 +44,7 @@ static struct apps *copy(const struct apps *a)
 	struct apps *b = apps_new();
 
 	for (unsigned int i = 0; i < APPS_BUCKETS; i++) {
-		size_t n = apps_write(a, i, text, sizeof(text));
+		size_t n = apps_write(a, i, text, sizeof(text), NULL);
 
 		if (apps_read(b, i, text, n) != (n > 0) || apps_read(b, i, text, n))
 			abort();

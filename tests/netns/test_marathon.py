@@ -95,6 +95,22 @@ def test_no_port_is_lost(bench):
     bench.wait_ports(a=10002, b=10001)
 
 
+def test_applications_beyond_the_limits_are_a_problem(bench):
+    marathon = bench.marathons[0]
+
+    def wait_problems(*words):
+        def agree():
+            texts = [p["text"] for p in bench.get("/v1/status")["problems"]["list"] if p["id"] == "marathon-limit"]
+            assert len(texts) == len(words) and all(any(w in t for t in texts) for w in words), texts
+            return True
+        wait_until(agree, f"the problems are {words}", 60)
+    marathon.set(apps=[{"id": f"/{i:090}", "ports": [10000 + i]} for i in range(50003)])
+    bench.start([marathon])
+    wait_problems("checks of 3 more", "the other nodes lack")
+    marathon.set(apps=[{"id": "/large", "cmd": "x" * 9000000}])
+    wait_problems("cannot read 1 of", "the other nodes lack")
+
+
 @pytest.mark.long
 def test_a_service_port_reaches_the_load_balancer():
     """Only Marathon knows it. A second one comes although the events stall, and both stay when Marathon is gone."""

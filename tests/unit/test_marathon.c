@@ -158,7 +158,7 @@ static void test_checks(void **state)
 		     "\"MESOS_HTTP\", \"portIndex\": 1}, "
 		     "{\"portIndex\": 2, \"path\": \"/a\\n b\"}]}");
 	for (unsigned int i = 0; i < APPS_BUCKETS; i++)
-		apps_read(told, i, text, apps_write(a, i, text, sizeof(text)));
+		apps_read(told, i, text, apps_write(a, i, text, sizeof(text), NULL));
 	check = apps_check(told, "/a", 0);
 	assert_true(check.kind == PORT_CHECK_HTTP && check.interval_s == 5 && check.failures == 3);
 	assert_string_equal(check.path, "/up?x=1");
@@ -354,6 +354,7 @@ static void test_hostile_applications(void **state)
 	}
 	assert_int_equal(apps_port(a, "/good", 0), 5);
 	assert_int_equal(apps_count(a), 2); /* and /e */
+	assert_int_equal(apps_left_out(a).n_unread, 3); /* the two large ones, and the 7 */
 	free(many);
 	free(large);
 	apps_free(a);
@@ -376,7 +377,7 @@ static void test_buckets(void **state)
 	read_list(a, flood);
 	assert_int_equal(apps_count(a), 10001);
 	for (unsigned int i = 0; i < APPS_BUCKETS; i++) {
-		size_t n = apps_write(a, i, text, sizeof(text));
+		size_t n = apps_write(a, i, text, sizeof(text), NULL);
 
 		assert_true(n <= sizeof(text));
 		assert_true(apps_read(b, i, text, n));

@@ -154,6 +154,30 @@ static void find_marathon(const struct daemon *d, struct problems *to)
 			->evidence = problem_copy(to, s.error);
 }
 
+static void find_marathon_limits(const struct daemon *d, struct problems *to)
+{
+	struct marathon_status s;
+
+	marathon_status(d->marathon, &s);
+	if (!s.follows)
+		return;
+	if (s.left_out.n_beyond_max)
+		problem_add(to, "count",
+			"vipd keeps %d applications of Marathon, and lacks the service ports and "
+			"checks of %zu more",
+			APPS_MAX, s.left_out.n_beyond_max);
+	if (s.left_out.n_unread)
+		problem_add(to, "size",
+			"vipd cannot read %zu of Marathon's applications; each may have 8 MiB with "
+			"its tasks",
+			s.left_out.n_unread);
+	if (s.n_not_shared)
+		problem_add(to, "sharing",
+			"the other nodes lack the service ports of %zu of Marathon's applications, "
+			"since all together may have 4 MB",
+			s.n_not_shared);
+}
+
 const struct problem_kind kinds_of_sources[] = {
 	{"source-lost", "source", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_TOLD, find_lost,
 		"vipd gets no tasks",
@@ -184,5 +208,9 @@ const struct problem_kind kinds_of_sources[] = {
 	{"marathon-lost", "marathon", SEVERITY_WARNING, PROBLEM_TOLD, find_marathon,
 		"no Marathon answers",
 		"check `marathon` in the configuration, and that one of them leads"},
+	{"marathon-limit", "marathon", SEVERITY_WARNING, PROBLEM_TOLD, find_marathon_limits,
+		"applications of Marathon are left out",
+		"remove applications that nobody needs, or split large ones; vipd forgets a "
+		"removed one after an hour or two"},
 	{0},
 };

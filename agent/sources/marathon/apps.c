@@ -13,8 +13,6 @@
 #include <uthash.h>
 
 enum {
-	/* More than a Marathon can have. Beyond them new ones are ignored. */
-	APPS_MAX = 50000,
 	/* Ids are part of the names of directories, which have at most 255 bytes. */
 	ID_MAX = 255,
 	PORTS_MAX = 250,
@@ -43,6 +41,7 @@ struct apps {
 	uint32_t round;
 	uint64_t round_ends;
 	struct results *results;
+	struct apps_left_out left_out, leaving_out; /* of the last whole document, and of the one that comes */
 	/* the document */
 	struct json *document, *element;
 	uint64_t max_document;
@@ -152,6 +151,11 @@ size_t apps_count(const struct apps *a)
 	return a->n;
 }
 
+struct apps_left_out apps_left_out(const struct apps *a)
+{
+	return a->left_out;
+}
+
 uint64_t apps_take_changed(struct apps *a)
 {
 	uint64_t changed = a->changed;
@@ -229,8 +233,10 @@ static int take_app(void *userdata, const struct json_element *e)
 	struct ports ports;
 	const char *id;
 
-	if (e->n_bytes == 0 || json_read(a->element, e->bytes, e->n_bytes, &app) < 0)
+	if (e->n_bytes == 0 || json_read(a->element, e->bytes, e->n_bytes, &app) < 0) {
+		a->leaving_out.n_unread++;
 		return 0;
+	}
 	id = json_text(json_member(app, "id"));
 	if (!id || !is_id(id))
 		return 0;
@@ -239,6 +245,8 @@ static int take_app(void *userdata, const struct json_element *e)
 	checks = ports.n ? checks_write(app) : NULL;
 	if (set(a, id, &ports, checks))
 		a->changed |= UINT64_C(1) << bucket_of(id);
+	else if (!find(a, id))
+		a->leaving_out.n_beyond_max++;
 	return 0;
 }
 
@@ -255,6 +263,7 @@ void apps_begin(struct apps *a, uint64_t max_document)
 	json_restart(a->document);
 	a->max_document = max_document;
 	a->error = NULL;
+	a->leaving_out = (struct apps_left_out){0};
 }
 
 int apps_feed(struct apps *a, const char *bytes, size_t n)
@@ -287,6 +296,7 @@ int apps_finish(struct apps *a, uint64_t now)
 	list = json_member(document, "apps");
 	if (!list || list->kind != JSON_ARRAY)
 		return fail(a, "it has no list of applications");
+	a->left_out = a->leaving_out;
 	results_finish(a->results, now);
 	if (now < a->round_ends && a->round_ends - now <= ROUND)
 		return 0;
@@ -311,21 +321,23 @@ static int cmp_id(const void *a, const void *b)
 }
 
 /* Sorted, so that nodes that know the same write the same. */
-size_t apps_write(const struct apps *a, unsigned int bucket, char *text, size_t max)
+size_t apps_write(const struct apps *a, unsigned int bucket, char *text, size_t max, size_t *ret_n_left_out)
 {
 	const struct app **list = NULL;
-	size_t n = 0, length = 0;
+	size_t n = 0, length = 0, n_left_out = 0;
 	char *at = text;
 
 	/* If there is no room for all, a flood of new ones replaces none of the others. */
 	for (const struct app *app = a->buckets[bucket]; app; app = app->hh.next) {
 		length += strlen(app->id) + 6 * app->n_ports + 2; /* and a NUL */
 		length += app->checks ? strlen(CHECK) + strlen(app->checks) + 1 : 0;
-		if (length > max)
-			break;
-		if (app->n_ports)
+		if (app->n_ports && length > max)
+			n_left_out++;
+		else if (app->n_ports)
 			*ARRAY_ADD(list, n) = app;
 	}
+	if (ret_n_left_out)
+		*ret_n_left_out = n_left_out;
 	if (n)
 		qsort(list, n, sizeof(*list), cmp_id);
 	for (size_t i = 0; i < n; i++) {

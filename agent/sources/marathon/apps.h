@@ -17,7 +17,16 @@
 #include "agent/sources/marathon/results.h"
 #include "agent/table/selector.h"
 
-enum { APPS_BUCKETS = 64 };
+enum {
+	APPS_BUCKETS = 64,
+	APPS_MAX = 50000, /* Beyond them, new ones are left out. */
+};
+
+/* The numbers of a list's applications that have not been taken. */
+struct apps_left_out {
+	size_t n_beyond_max;
+	size_t n_unread; /* They are too large, or no objects. */
+};
 
 struct apps;
 
@@ -40,13 +49,15 @@ int apps_feed(struct apps *a, const char *bytes, size_t n);
 /* The document is whole; `now` is a time in seconds. 0 or -EBADMSG. */
 int apps_finish(struct apps *a, uint64_t now);
 const char *apps_error(const struct apps *a);
+/* Of the last whole document. */
+struct apps_left_out apps_left_out(const struct apps *a);
 /* The buckets that have changed since the last call, a bit for each. */
 uint64_t apps_take_changed(struct apps *a);
 
 /* ---- buckets as text ---- */
 
-/* At most `max` bytes; the newest applications are left out if there are more. */
-size_t apps_write(const struct apps *a, unsigned int bucket, char *text, size_t max);
+/* At most `max` bytes; the newest applications are left out if there are more. `ret_n_left_out` may be NULL. */
+size_t apps_write(const struct apps *a, unsigned int bucket, char *text, size_t max, size_t *ret_n_left_out);
 /* Adds the applications of a text, and `replace`s what is known of them. Any bytes are safe. False: nothing is new. */
 bool apps_add(struct apps *a, unsigned int bucket, const char *text, size_t n, bool replace);
 /* The same; and the others of the bucket are forgotten. */

@@ -61,6 +61,7 @@ struct marathon {
 
 	uint64_t unshared; /* buckets, a bit for each */
 	uint64_t foreign;  /* those that another node has written */
+	size_t n_too_long[APPS_BUCKETS]; /* the applications for which a bucket's document has no room */
 	bool sharing;
 	sd_event_source *share;
 
@@ -95,7 +96,7 @@ static void share_bucket(struct marathon *m, unsigned int bucket)
 {
 	static char text[DOCUMENT_BYTES_MAX];
 	char key[DOCUMENT_KEY_MAX + 1];
-	size_t n = apps_write(m->apps, bucket, text, sizeof(text)), n_shared;
+	size_t n = apps_write(m->apps, bucket, text, sizeof(text), &m->n_too_long[bucket]), n_shared;
 	const uint8_t *shared;
 	int r;
 
@@ -488,7 +489,10 @@ void marathon_status(const struct marathon *m, struct marathon_status *ret)
 		.error = m->error,
 		.last_answer = m->last_answer,
 		.n_reads = m->n_reads,
-		.n_failures = m->n_failures};
+		.n_failures = m->n_failures,
+		.left_out = apps_left_out(m->apps)};
+	for (unsigned int i = 0; i < APPS_BUCKETS; i++)
+		ret->n_not_shared += m->n_too_long[i];
 }
 
 int marathon_new(sd_event *loop, const struct config *config, struct facts *facts,

@@ -14,6 +14,7 @@
 #include "agent/cluster/facts/facts.h"
 #include "agent/cluster/publish/publish.h"
 #include "agent/config.h"
+#include "agent/sources/marathon/apps.h"
 #include "agent/table/selector.h"
 
 struct marathon;
@@ -44,5 +45,7 @@ struct marathon_status {
 	const char *error;  /* why no Marathon answers; NULL: one does */
 	nsec_t last_answer; /* monotonic; 0: never */
 	uint64_t n_reads, n_failures;
+	struct apps_left_out left_out;
+	size_t n_not_shared; /* applications whose ports only this node knows */
 };
 void marathon_status(const struct marathon *m, struct marathon_status *ret);
