@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/log.h"
 #include "agent/base/version.h"
 #include "agent/daemon.h"
@@ -303,8 +304,10 @@ int main(int argc, char **argv)
 {
 	struct command_line cl = {.argc = argc, .argv = argv, .path = CONFIG_DEFAULT_PATH};
 	struct config *config;
-	int status = parse_program_options(&cl);
+	int status;
 
+	stderr = disarm_stream(stderr);
+	status = parse_program_options(&cl);
 	if (status >= 0)
 		return status;
 	config = load(&cl, stderr);
@@ -313,6 +316,8 @@ int main(int argc, char **argv)
 	log_set_level(config->log_level);
 	switch (cl.mode) {
 	case MODE_CHECK:
+		if (isatty(STDOUT_FILENO)) /* programs need the exact values */
+			stdout = disarm_stream(stdout);
 		config_print(config, stdout);
 		status = check_service_files(config);
 		break;

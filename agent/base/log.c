@@ -9,9 +9,12 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "agent/base/disarm.h"
 
 static _Atomic int max_level = LOG_INFO;
 static atomic_uint n_dropped;
@@ -64,8 +67,8 @@ static void put_line(const char *line, size_t n)
 	errno = saved;
 }
 
-/* One write() per line, so that lines of several processes do not mix. Control characters, which could fake a line or
- * a priority, become '?'. */
+/* One write() per line, so that lines of several processes do not mix. The text is disarmed, so it can neither fake a
+ * line or a priority, nor drive a terminal. */
 void log_at(int level, const char *format, ...)
 {
 	char line[2048];
@@ -81,12 +84,7 @@ void log_at(int level, const char *format, ...)
 	va_end(ap);
 	if (n < 0)
 		return;
-	n += start;
-	if (n > (int)sizeof(line) - 2)
-		n = (int)sizeof(line) - 2;
-	for (int i = start; i < n; i++)
-		if ((unsigned char)line[i] < 0x20 || line[i] == 0x7f)
-			line[i] = '?';
+	n = (int)strlen(disarm(line));
 	line[n++] = '\n';
 	put_line(line, (size_t)n);
 }

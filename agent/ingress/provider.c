@@ -6,6 +6,7 @@
 #include <libgen.h>
 #include <sys/stat.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/process.h"
 
 /* The operator's address_command is killed after this time. A hosting provider's tool waits until the address has
@@ -23,21 +24,16 @@ struct provider_call {
 	void *userdata;
 };
 
-/* Returns the last line of `text` that is not empty, shortened and in printable ASCII. The caller frees the result. */
+/* Returns the last line of `text` that is not empty, shortened and disarmed. The caller frees the result. */
 static char *last_line(const char *text)
 {
 	size_t end = strlen(text), start;
-	char *line;
 
 	while (end && isspace((unsigned char)text[end - 1]))
 		end--;
 	for (start = end; start && text[start - 1] != '\n';)
 		start--;
-	line = xstrndup(text + start, end - start < ERROR_MAX ? end - start : ERROR_MAX);
-	for (char *p = line; *p; p++)
-		if (*p < ' ' || *p > '~')
-			*p = '?';
-	return line;
+	return disarm(xstrndup(text + start, end - start < ERROR_MAX ? end - start : ERROR_MAX));
 }
 
 static void on_end(void *userdata, const struct process_result *result)

@@ -64,6 +64,7 @@ static void test_people_are_not(void **state)
 static void test_no_text_forges_a_line(void **state)
 {
 	assert_string_equal(logged("name\n<0>forged", true, 0), "<4>name?<0>forged\n");
+	assert_string_equal(logged("caf\u00e9 \xc2\x9bm \xe2\x80\xa8 \x9b", false, 0), "caf\u00e9 ?m ? ?\n");
 }
 
 /* The journal is a socket, and other supervisors give a pipe. */

@@ -11,9 +11,9 @@
 
 #include <cmocka.h>
 
+#include "agent/base/disarm.h"
 #include "tests/lib/skip.h"
 #include "tools/vipctl/columns.h"
-#include "tools/vipctl/disarm.h"
 #include "tools/vipctl/suggest.h"
 
 static char *printed(struct columns *c, int indent)
@@ -190,9 +190,28 @@ static void test_dangerous_characters(void **state)
 	expect_disarmed("\xff", "?", "\\ufffd");
 }
 
+static void test_a_stream_is_disarmed_however_it_is_split(void **state)
+{
+	static const char text[] = "caf\u00e9\t\U0001f600 \xc2\x9b\xe2\x80\xae\x1b \xe2\x80\n\x80\x80\x80\x80\x80.\n";
+
+	for (size_t split = 0; split < sizeof(text); split++) {
+		char *written = NULL;
+		size_t n;
+		FILE *out = open_memstream(&written, &n), *stream = disarm_stream(out);
+
+		fwrite(text, 1, split, stream);
+		fputs(text + split, stream);
+		fclose(stream);
+		fclose(out);
+		assert_string_equal(written, "caf\u00e9\t\U0001f600 ??? ??\n?????.\n");
+		free(written);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_stream_is_disarmed_however_it_is_split),
 		cmocka_unit_test(test_columns_are_as_wide_as_their_widest_cell),
 		cmocka_unit_test(test_nothing_is_behind_the_last_cell),
 		CASE_IF(setlocale(LC_CTYPE, "C.UTF-8") && setlocale(LC_CTYPE, "C"), "no locale C.UTF-8",

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "disarm.h"
+#include "agent/base/disarm.h"
 
 #define SUFFIX ".l4lb.thisdcos.directory"
 

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/util.h"
-#include "disarm.h"
 
 /* The status comes from memory; for other answers vipd may read a large kernel first. */
 #define STATUS_TIMEOUT_S 5L

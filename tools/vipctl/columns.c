@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "disarm.h"
+#include "agent/base/disarm.h"
 
 #define GAP 2
 /* A column that is cut keeps this much at least, its "..." included. */

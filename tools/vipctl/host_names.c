@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/base/disarm.h"
 #include "answer.h"
 #include "client.h"
-#include "disarm.h"
 
 /* The most addresses that are used of the resolver's answer for a host name. */
 #define ANSWERS_MAX 32

@@ -4,12 +4,12 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/util.h"
 #include "agent/ingress/pool/pool.h"
 #include "agent/ingress/pool/report.h"
 #include "answer.h"
 #include "client.h"
-#include "disarm.h"
 #include "host_names.h"
 #include "style.h"
 #include "tools/vipctl/expose/exposure.h"

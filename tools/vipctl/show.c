@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/util.h"
 #include "answer.h"
 #include "client.h"
-#include "disarm.h"
 #include "host_names.h"
 #include "ipvs/model.h"
 #include "style.h"

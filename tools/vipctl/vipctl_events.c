@@ -5,10 +5,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/util.h"
 #include "answer.h"
 #include "client.h"
-#include "disarm.h"
 #include "show.h"
 #include "vipctl.h"
 

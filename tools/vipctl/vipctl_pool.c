@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* vipctl pool: the pools of the cluster, and documents for them. */
+#include "agent/base/disarm.h"
 #include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/folder.h"
@@ -10,7 +11,6 @@
 #include "client.h"
 #include "distance.h"
 #include "columns.h"
-#include "disarm.h"
 #include "host_names.h"
 #include "pool_state.h"
 #include "vipctl.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* vipctl table: the VIP table of a Mesos document, without a daemon or a kernel. */
+#include "agent/base/disarm.h"
 #include "agent/base/text.h"
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
@@ -7,7 +8,6 @@
 #include "agent/sources/mesos/offer.h"
 #include "agent/table/vip_table.h"
 #include "columns.h"
-#include "disarm.h"
 #include "vipctl.h"
 
 #include <errno.h>

@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/util.h"
 #include "answer.h"
 #include "client.h"
-#include "disarm.h"
 #include "host_names.h"
 #include "ipvs/model.h"
 #include "vipctl.h"

@@ -10,10 +10,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "agent/base/disarm.h"
 #include "agent/table/task_id.h"
 #include "answer.h"
 #include "client.h"
-#include "disarm.h"
 #include "style.h"
 #include "vipctl.h"
 

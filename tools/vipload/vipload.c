@@ -508,7 +508,7 @@ static void conn_take_id(struct conn *c, const char *bytes, size_t len)
 	for (i = 0; i < len && !c->id_done; i++) {
 		if (bytes[i] == '\n' || c->n_id == sizeof(c->id) - 1)
 			c->id_done = true;
-		else if (bytes[i] >= ' ')
+		else if (bytes[i] >= ' ' && bytes[i] <= '~')
 			c->id[c->n_id++] = bytes[i];
 	}
 }

@@ -7,6 +7,7 @@
 
 #include "agent/base/array.h"
 #include "agent/base/checksum.h"
+#include "agent/base/disarm.h"
 #include "agent/base/text.h"
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/unit_offer.h"
@@ -36,22 +37,13 @@ void mistakes_done(struct mistakes *m)
 	*m = (struct mistakes){0};
 }
 
-/* Replaces control characters with '?' in place, so that `text` is safe to show on a terminal. */
-static char *printable(char *text)
-{
-	for (char *p = text; *p; p++)
-		if ((unsigned char)*p < ' ' || *p == 0x7f)
-			*p = '?';
-	return text;
-}
-
 /* Adds a mistake, unless the list is full. Takes ownership of `text`. */
 static void add_mistake(struct mistakes *m, const char *path, unsigned int line, char *text)
 {
 	if (m->n == MISTAKES_MAX)
 		free(text);
 	else
-		*ARRAY_ADD(m->list, m->n) = (struct mistake){xstrdup(path), line, printable(text)};
+		*ARRAY_ADD(m->list, m->n) = (struct mistake){xstrdup(path), line, disarm(text)};
 }
 
 /* Adds a remark (a notice that is no error), unless the list is full. Takes ownership of `text`. */
@@ -60,7 +52,7 @@ static void add_remark(struct mistakes *m, char *text)
 	if (m->n_remarks == MISTAKES_MAX)
 		free(text);
 	else
-		*ARRAY_ADD(m->remarks, m->n_remarks) = printable(text);
+		*ARRAY_ADD(m->remarks, m->n_remarks) = disarm(text);
 }
 
 /* Adds each line of `text` as a mistake, or as a remark if `remarks` is set. The lines have the form "PATH:LINE:
@@ -130,7 +122,7 @@ static void note_unit(struct offered *o, const struct offered_file *file, const 
 		o->unit = unit_offer_owner(file->path);
 	}
 	if (o->unit)
-		printable(o->unit);
+		disarm(o->unit);
 }
 
 static void read_one(struct reading *r, const char *path, bool trusted)

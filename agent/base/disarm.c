@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-#include "disarm.h"
+#include "agent/base/disarm.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "agent/base/utf8.h"
+#include "agent/base/util.h"
 
 /* Stands for a byte that begins no character (U+FFFD). */
 #define REPLACEMENT 0xfffd
@@ -23,7 +24,7 @@ static const struct range {
 
 static bool is_dangerous(uint32_t c)
 {
-	for (size_t i = 0; i < sizeof(dangerous) / sizeof(*dangerous); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(dangerous); i++)
 		if (c >= dangerous[i].first && c <= dangerous[i].last)
 			return true;
 	return false;
@@ -89,4 +90,65 @@ void print_disarmed_json(const char *json, FILE *out)
 			fprintf(out, "\\u%04x\\u%04x", 0xd800 + (unsigned int)((c - 0x10000) >> 10),
 				0xdc00 + (unsigned int)(c & 0x3ff));
 	}
+}
+
+struct filter {
+	FILE *out;
+	/* The bytes of a character whose end has not come yet, as a string: stdio may split it between two writes. */
+	char begun[5];
+	size_t n_begun;
+};
+
+static void end_character(struct filter *f, FILE *to)
+{
+	print_disarmed(f->begun, to);
+	*f = (struct filter){.out = f->out};
+}
+
+static void filter_byte(struct filter *f, char byte, FILE *to)
+{
+	if (f->n_begun && (uint8_t)byte >> 6 != 2)
+		end_character(f, to);
+	if (byte == '\n' || byte == '\t') {
+		fputc(byte, to);
+		return;
+	}
+	f->begun[f->n_begun++] = byte;
+	if (utf8_length(f->begun) || f->n_begun == sizeof(f->begun) - 1)
+		end_character(f, to);
+}
+
+/* One write stays one write, so that the lines of several programs do not mix. */
+static ssize_t write_filtered(void *filter, const char *bytes, size_t n)
+{
+	struct filter *f = filter;
+	AUTO_FREE char *text = NULL;
+	size_t n_text;
+	FILE *to = open_memstream(&text, &n_text);
+
+	if (!to)
+		abort(); /* out of memory */
+	for (size_t i = 0; i < n; i++)
+		filter_byte(f, bytes[i], to);
+	fclose(to);
+	return fwrite(text, 1, n_text, f->out) == n_text ? (ssize_t)n : 0;
+}
+
+static int free_filter(void *filter)
+{
+	free(filter);
+	return 0;
+}
+
+FILE *disarm_stream(FILE *out)
+{
+	struct filter *f = xcalloc(1, sizeof(*f));
+	FILE *stream = fopencookie(
+		f, "w", (cookie_io_functions_t){.write = write_filtered, .close = free_filter});
+
+	if (!stream)
+		abort(); /* out of memory */
+	f->out = out;
+	setbuf(stream, NULL);
+	return stream;
 }

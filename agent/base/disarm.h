@@ -14,3 +14,5 @@ char *disarm(char *text);
 void print_disarmed(const char *text, FILE *out);
 /* Writes JSON, in which they become \uXXXX: the values stay what they are. */
 void print_disarmed_json(const char *json, FILE *out);
+/* Returns an unbuffered stream that writes to `out`, with question marks in their place. Line breaks and tabs stay. */
+FILE *disarm_stream(FILE *out);
