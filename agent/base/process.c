@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * The program reads its input from a memory file, and writes its output and errors to two others. So nothing has to be
- * read or written while it runs, and all is there when it has ended.
+ * read or written while it runs, and all is there when it has ended. Only with `abridges` it writes to a pipe.
  */
 #include "agent/base/process.h"
 
@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <spawn.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -22,22 +23,29 @@
 
 /* iptables-save of a node with thousands of Docker rules is about a megabyte. */
 #define OUTPUT_MAX (16 << 20)
+#define OUTPUT_TOO_LONG "more than 16 MiB of output"
+/* With `abridges`: the bytes that are kept of each end of the output, and that are read in one turn of the loop. */
+#define END_BYTES ((size_t)4096)
+#define CHUNK_BYTES 65536
+/* To read so many bytes costs vipd some 50 ms. A program that writes more is killed. */
+#define PIPED_MAX (64 << 20)
+#define PIPED_TOO_LONG "more than 64 MiB of output"
 
 extern char **environ;
 
 struct process {
 	pid_t pid;
-	int out, err;
+	int out, err; /* the two files; with `abridges`, the ends of the pipe for vipd and for the program */
 	char *output, *errors;
-	sd_event_source *child, *timer;
-	bool reaped, too_late, ends_children;
+	size_t n_output;
+	size_t n_piped; /* all bytes that the pipe has brought */
+	sd_event_source *child, *timer, *pipe;
+	bool reaped, too_late, ends_children, abridges;
 	void (*done)(void *userdata, const struct process_result *result);
 	void *userdata;
 };
 
-/* A file that cannot grow without end: who writes more than OUTPUT_MAX gets an error somewhat later. A descriptor or a
- * negative errno. */
-static int output_file(void)
+int process_output_file(void)
 {
 	int fd = memfd_create("output", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 
@@ -68,27 +76,101 @@ static bool tells_of_failed_fork(const char *text)
 	return strstr(text, ": Cannot fork") || strstr(text, ": fork: ");
 }
 
+/* Sets the result's texts. Returns why the output is too long, or NULL. */
+static const char *take_output(struct process *p, struct process_result *result)
+{
+	size_t n_errors;
+
+	if (!p->abridges) {
+		p->output = read_output(p->out, &p->n_output);
+		p->errors = read_output(p->err, &n_errors);
+	}
+	result->output = p->output;
+	result->n_output = p->n_output;
+	result->errors = str_or(p->errors, "");
+	if (p->n_piped > PIPED_MAX)
+		return PIPED_TOO_LONG;
+	return p->n_output >= OUTPUT_MAX ? OUTPUT_TOO_LONG : NULL;
+}
+
 static int on_child(sd_event_source *source, const siginfo_t *si, void *userdata)
 {
 	struct process *p = userdata;
-	struct process_result result = {.status = -1};
-	size_t n_errors;
+	struct process_result result = {.status = -1, .timed_out = p->too_late};
+	const char *too_long;
 
 	if (p->ends_children) /* the loop reaps it after this call, so the id is still its own */
 		kill(-p->pid, SIGKILL);
 	p->reaped = true;
 	timer_at(p->timer, UINT64_MAX);
-	if (si->si_code == CLD_EXITED && lseek(p->out, 0, SEEK_CUR) < OUTPUT_MAX)
+	too_long = take_output(p, &result);
+	if (si->si_code == CLD_EXITED && !too_long)
 		result.status = si->si_status;
-	result.output = p->output = read_output(p->out, &result.n_output);
-	p->errors = read_output(p->err, &n_errors);
-	result.timed_out = p->too_late;
-	result.errors = p->too_late ? "timed out" : p->errors;
-	result.starved = result.status != 0 &&
-			 (tells_of_failed_fork(p->errors) || tells_of_failed_fork(p->output));
+	result.starved = result.status != 0 && (tells_of_failed_fork(result.errors) ||
+						       tells_of_failed_fork(result.output));
+	result.errors = p->too_late ? "timed out" : str_or(too_long, result.errors);
 	if (result.starved)
 		shortage_note(SHORTAGE_TASKS, "start a process: the shell cannot fork");
 	p->done(p->userdata, &result); /* may free p */
+	return 0;
+}
+
+static int watch_child(struct process *p)
+{
+	return sd_event_add_child(
+		sd_event_source_get_event(p->timer), &p->child, p->pid, WEXITED, on_child, p);
+}
+
+/* The program is not reaped before this, so its process group can be killed while its children still write. */
+static void close_pipe(struct process *p)
+{
+	int r;
+
+	p->pipe = sd_event_source_disable_unref(p->pipe);
+	cleanup_close(&p->out);
+	p->out = -1;
+	r = watch_child(p);
+	if (r >= 0)
+		return;
+	shortage_note(SHORTAGE_TASKS, "wait for a process: %s", strerror(-r));
+	timer_at(p->timer, UINT64_MAX);
+	p->done(p->userdata, &(struct process_result){
+		.status = -1, .output = "", .errors = strerror(-r), .starved = true});
+}
+
+/* Adds bytes to the output, and drops its middle. NULs become spaces. */
+static void keep_ends(struct process *p, const char *bytes, size_t n)
+{
+	size_t n_head = p->n_output < END_BYTES ? MIN(n, END_BYTES - p->n_output) : 0;
+	size_t n_tail = MIN(n - n_head, END_BYTES);
+	char *tail = p->output + END_BYTES;
+
+	memcpy(p->output + p->n_output, bytes, n_head);
+	p->n_output += n_head;
+	if (p->n_output + n_tail > 2 * END_BYTES) {
+		memmove(tail, p->output + p->n_output - (END_BYTES - n_tail), END_BYTES - n_tail);
+		p->n_output = 2 * END_BYTES - n_tail;
+	}
+	memcpy(p->output + p->n_output, bytes + n - n_tail, n_tail);
+	p->n_output += n_tail;
+	for (char *nul = p->output; (nul = memchr(nul, 0, (size_t)(p->output + p->n_output - nul)));)
+		*nul = ' ';
+}
+
+static int on_pipe(sd_event_source *source, int fd, uint32_t events, void *userdata)
+{
+	struct process *p = userdata;
+	char chunk[CHUNK_BYTES];
+	ssize_t n = read(fd, chunk, sizeof(chunk));
+
+	if (n > 0) {
+		p->n_piped += (size_t)n;
+		keep_ends(p, chunk, (size_t)n);
+	}
+	if (p->n_piped > PIPED_MAX)
+		kill(-p->pid, SIGKILL);
+	if (n == 0 || p->n_piped > PIPED_MAX || p->too_late)
+		close_pipe(p);
 	return 0;
 }
 
@@ -98,7 +180,8 @@ static int on_time_limit(sd_event_source *source, uint64_t usec, void *userdata)
 
 	p->too_late = true;
 	kill(-p->pid, SIGKILL);
-	return 0;
+	/* Do not wait for the pipe's end: a child that has left the process group may hold it open. */
+	return p->pipe ? on_pipe(p->pipe, p->out, EPOLLIN, p) : 0;
 }
 
 /* A file with this text, to be read from its start. A descriptor or a negative errno. */
@@ -114,8 +197,8 @@ static int input_file(const char *text)
 	return fd < 0 ? -errno : fd;
 }
 
-/* Starts the program with these three descriptors, in a process group of its own. 0 or a negative errno. */
-static int spawn(pid_t *pid, const struct process_options *o, int in, int out, int err)
+/* Starts the program in a process group of its own. 0 or a negative errno. */
+static int spawn(struct process *p, const struct process_options *o, int in)
 {
 	char *const *env = o->environment ? (char *const *)o->environment : environ;
 	posix_spawn_file_actions_t actions;
@@ -128,8 +211,8 @@ static int spawn(pid_t *pid, const struct process_options *o, int in, int out, i
 	sigaddset(&pipe, SIGPIPE);
 	posix_spawn_file_actions_init(&actions);
 	posix_spawn_file_actions_adddup2(&actions, in, 0);
-	posix_spawn_file_actions_adddup2(&actions, out, 1);
-	posix_spawn_file_actions_adddup2(&actions, err, 2);
+	posix_spawn_file_actions_adddup2(&actions, p->abridges ? p->err : p->out, 1);
+	posix_spawn_file_actions_adddup2(&actions, p->err, 2);
 	if (o->channel)
 		posix_spawn_file_actions_adddup2(&actions, o->channel, 3);
 	posix_spawnattr_init(&attr);
@@ -137,7 +220,7 @@ static int spawn(pid_t *pid, const struct process_options *o, int in, int out, i
 	posix_spawnattr_setsigdefault(&attr, &pipe);
 	posix_spawnattr_setflags(
 		&attr, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
-	r = posix_spawnp(pid, o->argv[0], &actions, &attr, (char *const *)o->argv, env);
+	r = posix_spawnp(&p->pid, o->argv[0], &actions, &attr, (char *const *)o->argv, env);
 	posix_spawnattr_destroy(&attr);
 	posix_spawn_file_actions_destroy(&actions);
 	return -r;
@@ -158,7 +241,7 @@ static void *drop_and_spawn(void *userdata)
 
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || syscall(SYS_capset, &head, none) < 0)
 		u->not_dropped = errno;
-	u->result = spawn(&u->process->pid, u->options, u->in, u->process->out, u->process->err);
+	u->result = spawn(u->process, u->options, u->in);
 	return NULL;
 }
 
@@ -181,6 +264,32 @@ static int spawn_unprivileged(struct process *p, const struct process_options *o
 	return u.result;
 }
 
+static int open_files(struct process *p)
+{
+	p->out = process_output_file();
+	p->err = p->out < 0 ? p->out : process_output_file();
+	return p->err;
+}
+
+static int open_pipe(struct process *p)
+{
+	int ends[2];
+
+	if (pipe2(ends, O_CLOEXEC) < 0)
+		return -errno;
+	p->out = ends[0];
+	p->err = ends[1];
+	p->output = xcalloc(1, 2 * END_BYTES + 1);
+	return fcntl(p->out, F_SETFL, O_NONBLOCK) < 0 ? -errno : 0;
+}
+
+static int watch_pipe(struct process *p, sd_event *loop)
+{
+	close(p->err);
+	p->err = -1;
+	return sd_event_add_io(loop, &p->pipe, p->out, EPOLLIN, on_pipe, p);
+}
+
 static int start(struct process *p, sd_event *loop, const struct process_options *o)
 {
 	AUTO_CLOSE int in = input_file(o->input);
@@ -188,13 +297,11 @@ static int start(struct process *p, sd_event *loop, const struct process_options
 
 	p->timer = loop_timer(loop, on_time_limit, p);
 	if (r >= 0)
-		r = p->out = output_file();
+		r = p->abridges ? open_pipe(p) : open_files(p);
 	if (r >= 0)
-		r = p->err = output_file();
+		r = o->unprivileged ? spawn_unprivileged(p, o, in) : spawn(p, o, in);
 	if (r >= 0)
-		r = o->unprivileged ? spawn_unprivileged(p, o, in) : spawn(&p->pid, o, in, p->out, p->err);
-	if (r >= 0)
-		r = sd_event_add_child(loop, &p->child, p->pid, WEXITED, on_child, p);
+		r = p->abridges ? watch_pipe(p, loop) : watch_child(p);
 	if (r >= 0)
 		timer_at(p->timer, now_ns() + o->time_limit);
 	return r;
@@ -209,6 +316,7 @@ int process_new(sd_event *loop, const struct process_options *options,
 
 	*p = (struct process){.out = -1, .err = -1, .done = done, .userdata = userdata};
 	p->ends_children = options->ends_children;
+	p->abridges = options->abridges;
 	r = start(p, loop, options);
 	if (shortage_is_error(-r))
 		shortage_note(SHORTAGE_TASKS, "start a process: %s", strerror(-r));
@@ -230,6 +338,7 @@ struct process *process_free(struct process *p)
 	}
 	sd_event_source_disable_unref(p->child);
 	sd_event_source_disable_unref(p->timer);
+	sd_event_source_disable_unref(p->pipe);
 	cleanup_close(&p->out);
 	cleanup_close(&p->err);
 	free(p->output);

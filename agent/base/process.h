@@ -13,7 +13,7 @@ struct process_result {
 	int status;         /* exit status; -1: killed, or its output was too long */
 	const char *output; /* stdout */
 	size_t n_output;    /* the bytes of stdout, which may have NULs */
-	const char *errors; /* for people: stderr, or "timed out" */
+	const char *errors; /* for people: stderr, "timed out", or that the output was too long */
 	bool timed_out;     /* the program has reached its time limit, and was killed */
 	bool starved;       /* it has failed, and a shell has said that it cannot fork */
 };
@@ -26,6 +26,9 @@ struct process_options {
 	bool unprivileged;              /* it gets no capabilities */
 	bool ends_children;             /* what it has started is killed when it ends */
 	int channel;                    /* a descriptor that the program gets as number 3; 0: none */
+	/* Standard output and errors go to one pipe, and the result's `output` has only the first and last 4 KiB. The result
+	 * comes when the program's children have closed the pipe, too. */
+	bool abridges;
 };
 
 /* Calls `done` exactly once, later, from the loop, unless freed before. 0 or a negative errno. Notes a shortage
@@ -35,3 +38,6 @@ int process_new(sd_event *loop, const struct process_options *options,
 	struct process **ret);
 /* Kills it if it still runs, and waits for its end. Takes NULL; returns NULL. */
 struct process *process_free(struct process *p);
+
+/* Makes a memory file for a program's output, which cannot grow beyond 32 MiB. Returns a descriptor or a negative errno. */
+int process_output_file(void);

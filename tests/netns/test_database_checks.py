@@ -624,6 +624,8 @@ def test_patroni(hosts):
     for ca, answer in (cert, "passes"), (make_certificate(a)[0], "broken: Patroni at https://127.0.0.1:8443: "):
         b.configure("patroni", f"port = 8443\ntls_ca = {ca}")
         assert b.answer(*check).startswith(answer)
+    state.write_text(json.dumps([200, {"state": "running", "role": "master", "more": "x" * 1000000}]))
+    assert "answers with over 60,000 bytes" in a.answer(*check)
 
     replica = {"state": "running", "role": "replica"}
     for status, body, answer, for_reads in [

@@ -214,6 +214,8 @@ static void test_commands(void **state)
 	set(w, "/usr/bin/printf 'psql: %0200d\\nFATAL:\\tno role\\n' 0; exit 1");
 	wait_until(w, CHECK_UNHEALTHY, "00 FATAL: no role");
 	assert_true(is_now(w, CHECK_UNHEALTHY, "psql: 00"));
+	set(w, "/usr/bin/printf 'Gr\\303\\266\\303\\237e \\302\\233 \\033'; exit 1");
+	wait_until(w, CHECK_UNHEALTHY, "Gr\u00f6\u00dfe ? ?");
 }
 
 static struct check_result result_of(const struct world *w)
@@ -222,6 +224,22 @@ static struct check_result result_of(const struct world *w)
 	AUTO_FREE struct check_result *list = checks_list(w->checks, &n);
 
 	return list[0];
+}
+
+static void test_a_command_that_prints_much(void **state)
+{
+	struct world *w = *state;
+
+	set(w, "/usr/bin/head -c 20000000 /dev/zero | tr '\\0' x");
+	wait_until(w, CHECK_HEALTHY, NULL);
+	set(w, "/usr/bin/printf 'begin %01000000d end' 0; exit 1");
+	wait_until(w, CHECK_UNHEALTHY, "00 end");
+	assert_true(is_now(w, CHECK_UNHEALTHY, "begin 00"));
+	set(w, "/usr/bin/head -c 70000000 /dev/zero");
+	wait_until(w, CHECK_UNHEALTHY, "more than 64 MiB of output");
+	assert_string_equal(result_of(w).gist, "more than 64 MiB of output");
+	set(w, "/bin/true; (sleep 0.1; echo a child speaks last) & exit 1");
+	wait_until(w, CHECK_UNHEALTHY, "a child speaks last");
 }
 
 /* Starts anew with the socket of the last result, so that no pause is waited for, and runs a command with this status.
@@ -433,6 +451,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_a_pause_of_the_host_is_no_hang, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_commands, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_a_command_that_prints_much, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_command_that_hangs, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_primary_does_not_wait_for_many_other_checks, set_up, tear_down),

@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 
 #include "agent/base/checksum.h"
+#include "agent/base/disarm.h"
 #include "agent/base/loop.h"
 #include "agent/base/process.h"
 #include "agent/base/shortage.h"
@@ -30,13 +31,11 @@
 #define LINGER (50 * NSEC_PER_MSEC)
 /* Bytes of the rest of an answer that are read in one turn of the loop. */
 #define REST_MAX 65536
-/* It writes to a pipe, because scripts open /dev/stderr, which fails with the files of process.c.
- * In the sandbox root's home is locked. Programs such as psql take that for an error, but not a home that is missing. */
-#define COMMAND                                                                          \
-	"[ -x ~root ] || export HOME=/nonexistent; "                                     \
-	"echo 0 2>/dev/null >/proc/self/oom_score_adj; text=$(/bin/sh -c \"$0\" 2>&1); " \
-	"status=$?; "                                                                    \
-	"printf %s \"$text\"; exit $status"
+/* In the sandbox root's home is locked. Programs such as psql take that for an error, but not a home that is missing.
+ * The outer shell stays, to turn a signal that ends the command into a status. */
+#define COMMAND                                      \
+	"[ -x ~root ] || export HOME=/nonexistent; " \
+	"echo 0 2>/dev/null >/proc/self/oom_score_adj; /bin/sh -c \"$0\"; exit $?"
 
 /* The line that redis_passes() of database.sh prints after the run. */
 #define NOT_DURABLE_LINE "\ndurable=no\n"
@@ -138,13 +137,9 @@ static void finish(struct attempt *a, const char *problem)
 /* The first line of a text that others have written, for logs and terminals. */
 static const char *first_line(const char *text, char ret[PROBLEM_MAX])
 {
-	size_t n = 0;
-
 	text += strspn(text, " \t\r\n");
-	for (; n < PROBLEM_MAX - 1 && text[n] && text[n] != '\n' && text[n] != '\r'; n++)
-		ret[n] = text[n] >= ' ' && text[n] <= '~' ? text[n] : '?';
-	ret[n] = '\0';
-	return ret;
+	snprintf(ret, PROBLEM_MAX, "%.*s", (int)strcspn(text, "\r\n"), text);
+	return disarm(ret);
 }
 
 static void judge_answer(struct attempt *a);
@@ -362,17 +357,16 @@ static const char *summarize(const char *text, char ret[PROBLEM_MAX])
 	size_t n;
 
 	text += strspn(text, space);
-	first_line(text, ret);
 	n = strlen(text);
 	while (n > 0 && strchr(space, text[n - 1]))
 		n--;
 	if (strcspn(text, "\r\n") < PROBLEM_MAX || n < PROBLEM_MAX)
-		return ret;
-	memcpy(ret + PROBLEM_HEAD, gap, sizeof(gap));
+		return first_line(text, ret);
+	snprintf(ret, PROBLEM_MAX, "%.*s%s", PROBLEM_HEAD, text, gap);
 	for (const char *p = text + n - n_tail; p < text + n; p++)
-		*tail++ = (char)(strchr(space, *p) ? ' ' : *p >= ' ' && *p <= '~' ? *p : '?');
+		*tail++ = (char)(strchr(space, *p) ? ' ' : *p);
 	*tail = '\0';
-	return ret;
+	return disarm(ret);
 }
 
 static void on_ended(void *userdata, const struct process_result *result)
@@ -411,7 +405,8 @@ static void on_ended(void *userdata, const struct process_result *result)
 		a->failure = ANSWER_DETACHED;
 	if (result->starved)
 		a->failure = ANSWER_UNASKED;
-	a->status = result->timed_out ? 0 : result->status;
+	/* A command's own errors are in its output. So `errors` says why vipd has ended it. */
+	a->status = result->timed_out || (!a->input && *result->errors) ? 0 : result->status;
 	finish(a, result->status == 0 ? NULL : text);
 }
 
@@ -419,8 +414,11 @@ static int run(struct attempt *a, sd_event *loop, const char *command)
 {
 	const char *const argv[] = {"/bin/sh", "-c", COMMAND, command, NULL};
 	const char *const environment[] = {"PATH=" ATTEMPT_PATH, "LANG=C.UTF-8", NULL};
-	const struct process_options options = {
-		.argv = argv, .environment = environment, .time_limit = ATTEMPT_LIMIT, .unprivileged = true};
+	const struct process_options options = {.argv = argv,
+		.environment = environment,
+		.time_limit = ATTEMPT_LIMIT,
+		.unprivileged = true,
+		.abridges = true}; /* Scripts open /dev/stderr, which works only with a pipe. */
 
 	return process_new(loop, &options, on_ended, a, &a->process);
 }

@@ -234,10 +234,12 @@ check_patroni() {
 		set -- "$@" ${set_tls_cert:+--cert "$set_tls_cert"} ${set_tls_key:+--key "$set_tls_key"}
 	fi
 	set -- -qgsS -w ' status %{http_code}' "$@"
-	said=$("$client" "$@" "$url/primary" 2>&1) || {
-		why=${said%%"$newline"*}
-		broken "Patroni at $url: ${why##*: }"
-	}
+	said=$({ "$client" "$@" "$url/primary" 2>&1 || say ' failed'; } | head -c 60000)
+	case $said in
+	*' status '[0-9][0-9][0-9]) ;;
+	*' failed') why=${said%%"$newline"*} && broken "Patroni at $url: ${why##*: }" ;;
+	*) broken "$url/primary answers with over 60,000 bytes; set host and port in $file" ;;
+	esac
 	squeeze_json
 	# Patroni judges a restarted server itself, so the check tells no run.
 	case $said in *'"xlog":{'*) position=${said#*'"xlog":{'} && tell_position "${position%%\}*}" ;; esac
