@@ -177,3 +177,35 @@ void http_field_take(struct http_field *f, const char *line, size_t n)
 		f->value = xstrndup(line, (size_t)(end - line));
 	}
 }
+
+static const char *meaning_of(long status)
+{
+	switch (status) {
+	case 401:
+		return "the server wants credentials, or refuses these";
+	case 403:
+		return "the server does not allow this request";
+	case 404:
+		return "the server does not know this path; check the address and the port";
+	case 429:
+		return "the server gets too many requests";
+	case 502:
+	case 504:
+		return "a proxy gets no answer from the server behind it";
+	case 503:
+		return "the server is not ready, or overloaded";
+	default:
+		break;
+	}
+	if (status >= 500)
+		return "the server has failed; its log may say why";
+	if (status >= 400)
+		return "the server refuses the request; check the address, and http or https";
+	return status >= 300 ? "the server redirects to another address"
+			     : "the answer does not have the data; check the address and the port";
+}
+
+char *http_explain_status(long status)
+{
+	return xasprintf("HTTP status %ld: %s", status, meaning_of(status));
+}

@@ -40,6 +40,8 @@ CURL *http_transfer_new(
 	const struct http_tls *tls, nsec_t connect_timeout, char error[static CURL_ERROR_SIZE]);
 /* Wipes the header lines, which may contain a token, and frees them. Takes NULL; returns NULL. */
 struct curl_slist *http_headers_free(struct curl_slist *headers);
+/* Says what an unexpected status means: "HTTP status 404: the server does not know this path; ...". The caller frees it. */
+char *http_explain_status(long status);
 
 /* Collects one header field of a response. curl_easy_header() does the same, but only since curl 7.84. */
 struct http_field {

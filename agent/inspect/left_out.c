@@ -153,5 +153,5 @@ void left_out_tell(struct daemon *d)
 	}
 	r = facts_set(d->facts, LEFT_OUT_DOCUMENT, bytes, n);
 	if (r < 0)
-		log_debug("cannot tell the other nodes what was left out: %s", strerror(-r));
+		log_debug("cannot tell the other nodes what was left out: %s", facts_error_text(r));
 }

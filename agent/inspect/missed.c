@@ -183,7 +183,8 @@ static void tell_others(struct missed *m)
 	m->own = STEAL(text);
 	r = facts_set(d->facts, MISSED_DOCUMENT, (const uint8_t *)m->own, n);
 	if (r < 0)
-		log_debug("cannot tell which gone names are looked up here: %s", strerror(-r));
+		log_debug(
+			"cannot tell which gone names are looked up here: %s", facts_error_text(r));
 }
 
 static int on_time(sd_event_source *s, uint64_t usec, void *userdata)

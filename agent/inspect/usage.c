@@ -108,7 +108,7 @@ static void write_document(
 	fclose(f);
 	r = facts_set(u->d->facts, key, (const uint8_t *)text, n);
 	if (r < 0)
-		log_debug("cannot write the document %s: %s", key, strerror(-r));
+		log_debug("cannot write the document %s: %s", key, facts_error_text(r));
 }
 
 static void put_questions(const struct usage *u, FILE *f)

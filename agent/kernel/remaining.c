@@ -184,7 +184,7 @@ static void tell_others(const struct remaining *r)
 	error = facts_set(r->facts, REMAINING_DOCUMENT, (const uint8_t *)text, n);
 	if (error < 0)
 		log_debug("cannot tell other nodes of connections to drained backends: %s",
-			strerror(-error));
+			facts_error_text(error));
 	free(text);
 }
 

@@ -307,7 +307,7 @@ static int write_document(struct keeper *k, struct name *n, const char *text)
 		k->facts, key, facts_version(k->facts, key), (const uint8_t *)text, strlen(text));
 	if (r < 0)
 		log_error("%s: cannot tell the other nodes who is the primary: %s",
-			str_or(n->text, key), strerror(-r));
+			str_or(n->text, key), facts_error_text(r));
 	return r;
 }
 

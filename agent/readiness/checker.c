@@ -300,7 +300,7 @@ static void tell_others(const struct checker *c)
 		c->facts, CHECKER_DOCUMENT, bytes, ports_encode(&c->own, bytes, sizeof(bytes)));
 
 	if (r < 0)
-		log_warning("cannot tell other nodes which backends listen here: %s", strerror(-r));
+		log_warning("cannot tell other nodes which backends listen here: %s", facts_error_text(r));
 }
 
 static struct service_key target_of(const struct checker *c, const struct listener *l)

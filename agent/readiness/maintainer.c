@@ -107,7 +107,7 @@ static void tell_others(const struct maintainer *m)
 	int r = facts_set(m->facts, MAINTAINER_DOCUMENT, (const uint8_t *)text, strlen(text));
 
 	if (r < 0)
-		log_warning("cannot tell other nodes what is drained here: %s", strerror(-r));
+		log_warning("cannot tell other nodes what is drained here: %s", facts_error_text(r));
 }
 
 static void save(struct maintainer *m)
@@ -202,27 +202,29 @@ static void withdraw_own_orders(struct maintainer *m, struct drained what)
 /* On this node. 0, or -ENOSPC if there are too many drains. */
 static int apply(struct maintainer *m, const struct drained *what, bool undo)
 {
-	struct drained_list old = maintenance_get(m->maintenance, MAINTENANCE_SELF);
-	struct drained_list list = {.list = xcalloc(old.n + 1, sizeof(*list.list))};
-	bool was = false;
+	struct drained_list old, list = {0};
 
-	for (size_t i = 0; i < old.n; i++)
-		if (drained_is_same(&old.list[i], what))
-			was = true;
-		else
-			list.list[list.n++] = old.list[i];
 	if (!drained_is_by_proxy(what))
 		withdraw_own_orders(m, *what);
 	if (undo && !what->address.family)
 		cluster_set_leaving(m->cluster, false);
+	old = maintenance_get(m->maintenance, MAINTENANCE_SELF);
+	if (undo && !drained_list_find(old, what))
+		return 0;
+	if (!undo && !drained_list_has_room(old, what))
+		return -ENOSPC;
+	list.list = xcalloc(old.n + 1, sizeof(*list.list));
+	for (size_t i = 0; i < old.n; i++)
+		if (!drained_is_same(&old.list[i], what))
+			list.list[list.n++] = old.list[i];
 	if (!undo) {
-		list.list[list.n] = *what;
-		list.list[list.n].proxy.agent.family = AF_UNSPEC;
-		list.list[list.n++].seen = true; /* by whoever asked */
-	}
-	if ((undo && !was) || list.n > DRAINED_MAX) {
-		drained_list_done(&list);
-		return undo ? 0 : -ENOSPC;
+		/* The whole node comes first, because a reader may stop after DRAINED_MAX lines. */
+		struct drained *at = what->address.family ? &list.list[list.n] : list.list;
+
+		memmove(at + 1, at, (size_t)(list.list + list.n++ - at) * sizeof(*at));
+		*at = *what;
+		at->proxy.agent.family = AF_UNSPEC;
+		at->seen = true; /* by whoever asked */
 	}
 	set_own(m, list);
 	log_change(what, undo);
@@ -344,7 +346,7 @@ static char *act_for(struct maintainer *m, const struct maintainer_request *requ
 	if (r < 0)
 		return xasprintf(
 			"vipd on %s does not answer, and the other nodes cannot be told: %s", buf,
-			strerror(-r));
+			facts_error_text(r));
 	log_notice(
 		"vipd on %s does not answer; the other nodes keep the drain by %s", buf, order.by);
 	return NULL;
@@ -369,7 +371,7 @@ static void tell_requests(const struct maintainer *m)
 	}
 	r = facts_set(m->facts, MAINTAINER_REQUESTS, (const uint8_t *)text, strlen(text));
 	if (r < 0)
-		log_warning("cannot pass on a request to drain or undrain: %s", strerror(-r));
+		log_warning("cannot pass on a request to drain or undrain: %s", facts_error_text(r));
 }
 
 static void finish(struct maintainer *m, struct pending **at, const char *error,
@@ -515,6 +517,12 @@ static char *obstacle(const struct maintainer *m, const struct maintainer_reques
 		return NULL;
 	if (off)
 		return xasprintf("the overlay is off, so other nodes cannot learn of it: %s", off);
+	if (known && !request->undo &&
+		!drained_list_has_room(
+			maintenance_get(m->maintenance, own ? MAINTENANCE_SELF : n->id), &request->what))
+		return xasprintf("the backend's node has %d drains of single backends, which is the "
+				 "limit; undrain some, or drain the whole node",
+			DRAINED_MAX);
 	if (!known)
 		readiness_each_backend(
 			checker_readiness(m->checker), &request->agent, note_backend, &known);
@@ -534,12 +542,11 @@ void maintainer_request(struct maintainer *m, const struct maintainer_request *r
 	bool silent = !own && (!n || n->status != GOSSIP_STATUS_UP);
 	AUTO_FREE char *error = obstacle(m, request, own, n);
 	struct pending *p;
-	int r;
 
 	if (!own && request->undo)
 		pending_drains_withdraw(m->facts, &order);
-	if (!error && own && (r = apply(m, &request->what, request->undo)) < 0)
-		error = xasprintf("%s: %s", m->path, strerror(-r));
+	if (!error && own)
+		(void)apply(m, &request->what, request->undo);
 	if (!error && silent)
 		error = act_for(m, request, order.proxy.node);
 	if (error || own || silent) {

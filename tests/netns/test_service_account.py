@@ -141,7 +141,7 @@ def test_bad_accounts_and_answers_are_named(bench):
             ((200, '{"token": "a\\r\\nHost: b"}', {}), "the answer has no token"),
             ((200, "x" * 100000, {}), "the answer is too long"),
             ((200, "[]", {}), "the answer has no token"),
-            ((307, "", {"Location": f"http://{bench.mesos.address}/state"}), "HTTP status 307")]):
+            ((307, "", {"Location": f"http://{bench.mesos.address}/state"}), "HTTP status 307: the server redirects")]):
         bench.router.answer = answer
         bench.write_account(change=i)
         bench.wait_error(words)

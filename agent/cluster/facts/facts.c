@@ -157,6 +157,24 @@ int facts_write(struct facts *f, const char *key, uint64_t replaces, const uint8
 	return r;
 }
 
+const char *facts_error_text(int r)
+{
+	_Static_assert(DOCUMENT_BYTES_MAX == 64000 && DOCUMENTS_OF_NODE_MAX == 32 &&
+			       DOCUMENTS_MAX == 131072 && DOCUMENTS_BYTES_MAX == 256 << 20,
+		"the texts below");
+	switch (-r) {
+	case E2BIG:
+		return "it needs more than the 64,000 bytes that nodes can share in one document";
+	case ENOSPC:
+		return "the nodes share too many documents (at most 32 of one node, and 131,072 or "
+		       "256 MiB in all)";
+	case ESTALE:
+		return "another node has just changed the same data; try again";
+	default:
+		return strerror(-r);
+	}
+}
+
 uint64_t facts_version(const struct facts *f, const char *key)
 {
 	const struct document *d =

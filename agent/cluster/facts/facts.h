@@ -23,6 +23,8 @@ struct facts *facts_free(struct facts *f); /* takes NULL; returns NULL */
 
 /* As exchange_set(). Works before the overlay is on, too. Cheap if nothing is new. */
 int facts_set(struct facts *f, const char *key, const uint8_t *bytes, size_t n);
+/* Says why facts_set() or facts_write() has returned this negative errno. */
+const char *facts_error_text(int r);
 
 /* A document of any node; NULL: there is none. Valid until the event loop goes on. */
 const uint8_t *facts_get(const struct facts *f, uint64_t node, const char *key, size_t *ret_n);

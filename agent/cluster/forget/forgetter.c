@@ -104,8 +104,8 @@ static int on_repair(sd_event_source *source, uint64_t usec, void *userdata)
 	tombstones_expire(&own, wall_seconds());
 	r = tombstones_merge(&shared, &own) ? write_document(f, &shared) : 0;
 	if (r < 0)
-		log_warning(
-			"cannot tell the other nodes which nodes are forgotten: %s", strerror(-r));
+		log_warning("cannot tell the other nodes which nodes are forgotten: %s",
+			facts_error_text(r));
 	return 0;
 }
 

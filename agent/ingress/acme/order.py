@@ -137,7 +137,7 @@ def reason(error: BaseException, last: Any) -> str:
     if isinstance(error, errors.TimeoutError):
         return f"the authority has not finished the order in {PATIENCE} s"
     if isinstance(error, errors.Error) and last is not None and not last.ok:
-        return f"{last.url}: HTTP status {last.status_code}"
+        return f"{last.url}: HTTP status {last.status_code} {last.reason}"
     cause = error
     while earlier := (cause.__cause__ if cause.__suppress_context__ else cause.__context__):
         cause = earlier

@@ -32,7 +32,8 @@ static void tell(struct teller *t, char *text)
 	int r = facts_set(t->d->facts, TOLD_DOCUMENT, (const uint8_t *)text, strlen(text));
 
 	if (r < 0)
-		log_debug("cannot tell the other nodes the problems of this one: %s", strerror(-r));
+		log_debug("cannot tell the other nodes the problems of this one: %s",
+			facts_error_text(r));
 	free(t->told);
 	t->told = r < 0 ? NULL : xstrdup(text);
 	t->due = 0;

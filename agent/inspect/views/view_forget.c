@@ -293,7 +293,7 @@ static unsigned int forget(struct daemon *d, const struct overlay_snapshot *s, c
 		return 409;
 	r = forgetter_forget(d->forgetter, nodes, n);
 	if (r < 0) {
-		*ret_text = xasprintf("cannot tell the other nodes: %s", strerror(-r));
+		*ret_text = xasprintf("cannot tell the other nodes: %s", facts_error_text(r));
 		return 503;
 	}
 	*ret_text = answer(s, nodes, n);

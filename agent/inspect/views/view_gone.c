@@ -31,7 +31,7 @@ void view_forget_gone(
 
 	if (!name || r < 0) {
 		reply->status = name ? 503 : 404;
-		reply->body = put_error(name ? strerror(-r) : "no such name has gone");
+		reply->body = put_error(name ? facts_error_text(r) : "no such name has gone");
 		return;
 	}
 	reply->promised = true;

@@ -230,7 +230,7 @@ void view_give_primary(
 			d->primaries, vip, &s->id, str_or(control_argument(request, "by"), "?"));
 	if (result < 0) {
 		reply->status = 503;
-		error = xasprintf("cannot tell the other nodes: %s", strerror(-result));
+		error = xasprintf("cannot tell the other nodes: %s", facts_error_text(result));
 	}
 	reply->promised = !error;
 	if (error)

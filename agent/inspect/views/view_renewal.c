@@ -58,7 +58,7 @@ void view_renew(
 
 	if (r < 0) {
 		reply->status = 500;
-		reply->body = put_error(strerror((int)-r));
+		reply->body = put_error(facts_error_text((int)r));
 	} else if (host) {
 		view_renewal(d, request, reply);
 	}

@@ -66,6 +66,13 @@ static void parse_words(const char *words, struct drained *d)
 	}
 }
 
+bool drained_list_has_room(struct drained_list l, const struct drained *what)
+{
+	size_t n_single = l.n - (drained_list_find(l, &(struct drained){0}) != NULL);
+
+	return !what->address.family || n_single < DRAINED_MAX || drained_list_find(l, what);
+}
+
 bool drained_parse(const char *line, struct drained *ret)
 {
 	char address[IP_ADDR_STRLEN];
@@ -108,11 +115,11 @@ struct drained_list drained_list_parse(const uint8_t *bytes, size_t n)
 	struct drained_list l = {0};
 	char *save = NULL;
 
-	for (char *line = strtok_r(text, "\n", &save); line && l.n < DRAINED_MAX;
+	for (char *line = strtok_r(text, "\n", &save); line && l.n <= DRAINED_MAX;
 		line = strtok_r(NULL, "\n", &save)) {
 		struct drained d;
 
-		if (!drained_parse(line, &d))
+		if (!drained_parse(line, &d) || (l.n == DRAINED_MAX && !drained_list_has_room(l, &d)))
 			continue;
 		l.list = xrealloc(l.list, l.n + 1, sizeof(*l.list));
 		l.list[l.n++] = d;

@@ -15,7 +15,7 @@
 #include "agent/cluster/liveness.h"
 
 #define DRAINED_BY_MAX 63 /* characters */
-/* On one node; their text fits into a document. */
+/* Drains of single backends on one node. Their text fits into a document, beside a drain of the whole node. */
 #define DRAINED_MAX 300
 
 struct drained {
@@ -53,6 +53,8 @@ void drained_list_done(struct drained_list *l);
 bool drained_is_same(const struct drained *a, const struct drained *b);
 /* The entry for the same node or backend; NULL: none. */
 struct drained *drained_list_find(struct drained_list l, const struct drained *what);
+/* Whether a node with these drains can take this one. */
+bool drained_list_has_room(struct drained_list l, const struct drained *what);
 /* Reads a line. False if it is none. Whatever `by` contains, the result has only printable characters of ASCII there. */
 bool drained_parse(const char *line, struct drained *ret);
 /* Writes a line with its end. Caller frees. */

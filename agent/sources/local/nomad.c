@@ -48,7 +48,7 @@ static enum trouble doubt(const struct response *response)
 	static const char *const leaderless[] = {
 		"No cluster leader", "no servers", "rpc error", "No path to region"};
 
-	if (response->status == 200 && strcmp(response->path, METRICS) == 0)
+	if (response->status == 200 && response->json && strcmp(response->path, METRICS) == 0)
 		return find_node(response->json) ? TROUBLE_NONE : TROUBLE_STARTING;
 	/* An agent that is stopping says that it knows no leader. It ends its open queries with an empty list or with
 	 * 404, which vipd must not believe. */

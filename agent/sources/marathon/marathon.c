@@ -107,7 +107,7 @@ static void share_bucket(struct marathon *m, unsigned int bucket)
 	r = facts_write(m->facts, key, facts_version(m->facts, key), (const uint8_t *)text, n);
 	m->sharing = false;
 	if (r < 0)
-		log_debug("marathon: %s: %s", key, strerror(-r));
+		log_debug("marathon: %s: %s", key, facts_error_text(r));
 }
 
 static int on_share(sd_event_source *s, uint64_t usec, void *userdata)

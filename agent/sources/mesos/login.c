@@ -4,6 +4,7 @@
 #include <sodium.h>
 
 #include "agent/base/credentials.h"
+#include "agent/base/http.h"
 #include "agent/base/log.h"
 
 /* After a login the next one waits 1, 2, 4, ... 32 s, until one gives a token that a server accepts. */
@@ -123,8 +124,10 @@ static void fail(struct login *l, const char *reason)
 
 void login_end(struct login *l, long status, const char *failure)
 {
-	static const char hint[] = "; check the service account's uid and key, and the clock";
-	AUTO_FREE char *refusal = xasprintf("HTTP status %ld%s", status, status == 401 ? hint : "");
+	AUTO_FREE char *refusal =
+		status == 401 ? xstrdup("HTTP status 401; check the service account's uid and key, "
+					"and the clock")
+			      : http_explain_status(status);
 
 	if (failure || status != 200)
 		fail(l, str_or(failure, refusal));

@@ -373,7 +373,7 @@ static void fail_with_status(struct requester *r, long status)
 		refused ? xasprintf("HTTP status %ld: no credentials were sent, because `%s` does "
 				    "not have the URL of the redirect",
 				  status, kinds[r->kind].marathon ? "marathon" : "masters")
-			: xasprintf("HTTP status %ld", status);
+			: http_explain_status(status);
 
 	if (refused)
 		r->fix = "masters redirect to the name or address in their --hostname: write exactly these "
