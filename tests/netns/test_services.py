@@ -5,7 +5,7 @@ import subprocess
 import time
 
 import pytest
-from cluster import VIPCTL
+from cluster import VIPCTL, VIPD
 from overlay import wait_until
 from services import NAME, REDIS, Services, resolve
 
@@ -206,3 +206,36 @@ def test_one_service_too_many_pushes_no_other_out(overlay, services):
     services.write(node, "".join(f"[s{i}]\nvip = s{i}:80\nport = 8080\n" for i in range(498)) + REDIS, "many")
     services.wait([node], "first.vip.internal:80")
     services.wait([node])
+
+
+@pytest.mark.overlay(nodes=2)
+def test_foreign_text_is_readable_and_drives_no_terminal(overlay, services):
+    here, there = overlay.nodes
+    text, shown = "größe\u009b31m\u202e\x1b[2J", "größe?31m??[2J"
+    services.write(there, f"{REDIS}check = /bin/echo '{text}'; exit 1\n[a]\nvip = a:80\nhost = {text}\n")
+    (config := there.dir / "wrong.conf").write_text(f"[vipd]\nslow_start = {text}\n")
+    services.start()
+
+    def output(*command):
+        return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60).stdout
+
+    def vipctl(node, *words):
+        return output("nsenter", f"--net=/run/netns/{node.netns}", VIPCTL, f"--socket={node.socket}", *words)
+
+    wait_until(lambda: shown in vipctl(here, "why", "--all", NAME), "the other node shows what the check has printed")
+    wait_until(lambda: shown in vipctl(there, "events"), "the events have the mistake")
+    for said in (there.log.read_text(), vipctl(there, "status"), vipctl(there, text), output(VIPD, f"--config={config}"),
+                 output(VIPD, "--config=/dev/null", f"--services-dir={there.dir}/services", "--check-config")):
+        assert shown in said and not set(said) & set("\u009b\u202e\x1b")
+
+
+@pytest.mark.overlay(nodes=2)
+def test_other_nodes_learn_why_checks_fail_even_if_all_fail(overlay, services):
+    here, there = overlay.nodes
+    check = f"check = http://localhost:1/{'x' * 100}"
+    services.write(there, "".join(f"[s{i:062}]\nvip = s:{i + 1}\nport = 8080\n{check}\n" for i in range(300)))
+    services.start()
+    wait_until(lambda: there.log.read_text().count("Connection refused") >= 300, "all checks have failed")
+    services.write(there, "[a]\nvip = a:80\nport = 8080\ncheck = tcp:2\n", "a")
+    wait_until(lambda: "port 2: Connection refused" in str(here.get("/v1/why?q=a.vip.internal")),
+               "the other node knows why one more check fails")

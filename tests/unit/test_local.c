@@ -669,6 +669,46 @@ static void test_a_full_node_still_has_a_document(void **state)
 	host_done(&h);
 }
 
+/* Gives Consul 1,000 services with the ids that Nomad makes. The checks of the first `n_failing` fail. */
+static void crowd_consul(struct host *h, int n_failing)
+{
+	answer(h, "/v1/agent/services", "{}");
+	answer(h, "/v1/agent/checks", "{}");
+	for (int i = 0; i < 1000; i++) {
+		AUTO_FREE char *id =
+			xasprintf("_nomad-task-%036d-group-shop-checkout%d-http", i, i);
+		AUTO_FREE char *check_id = xasprintf("%0180d", i);
+		AUTO_FREE char *service = xasprintf("{'ID': '%s', 'Service': 'checkout%d', 'Port': "
+						    "80, 'Tags': ['vipd.vip=shop-checkout%d:80']}",
+			id, i, i);
+		AUTO_FREE char *check = xasprintf("{'CheckID': '%s', 'ServiceID': '%s', 'Status': "
+						  "'%s', 'Type': 'http', 'Output': '500'}",
+			check_id, id, i < n_failing ? "critical" : "passing");
+
+		json_object_object_add(
+			member(h->answers, "/v1/agent/services"), id, json_tokener_parse(service));
+		json_object_object_add(member(h->answers, "/v1/agent/checks"), check_id,
+			json_tokener_parse(check));
+	}
+	assert_true(read_at(h, &driver_consul, NULL, NOW));
+}
+
+static void test_failures_take_no_room_from_services(void **state)
+{
+	struct host h = host_new(1);
+	size_t n_healthy;
+
+	crowd_consul(&h, 0);
+	n_healthy = h.list.n;
+	assert_in_range(n_healthy, 160, 180); /* as limits.md says */
+	crowd_consul(&h, 1000);
+	assert_int_equal(h.list.n, n_healthy);
+	/* The document has as many reasons as fit, and the node itself knows all. */
+	HAS(&h, "\nwhy its check fails: 000");
+	assert_non_null(h.list.list[n_healthy - 1].problem);
+	host_done(&h);
+}
+
 /* ---- Docker ---- */
 
 static void set_container(struct host *h, const char *api, const char *labels, const char *started)
@@ -1219,6 +1259,41 @@ static bool ask_gauges(struct reading *r)
 		"Gauges"));
 }
 
+static void test_an_unusable_answer_is_explained(void **state)
+{
+	static const char *const cases[][3] = {
+		{"200", "<html>It works!</html>",
+			"the answer to /v1/metrics cannot be read as JSON: unexpected character"},
+		{"200", "[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[",
+			"the answer to /v1/metrics cannot be read as JSON: nesting too deep"},
+		{"200", "", "the answer to /v1/metrics is empty"},
+		{"200", "[]",
+			"the answer to /v1/metrics is a JSON array, but must be a JSON object"},
+		{"200", "null",
+			"the answer to /v1/metrics is a JSON null, but must be a JSON object"},
+		{"404", "<html>",
+			"HTTP status 404: the server does not know this path; check the address "
+			"and the port"},
+		{"503", "", "HTTP status 503: the server is not ready, or overloaded"},
+		{"500", "\nno disk\n", "HTTP status 500: no disk"},
+	};
+	const struct driver driver = {.read = ask_gauges};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		const char *detail;
+		struct line l;
+		int fd;
+
+		line_open(&l, &driver);
+		fd = line_accept(&l);
+		assert_true(dprintf(fd, "HTTP/1.0 %s X\r\n\r\n%s", cases[i][0], cases[i][1]) > 0);
+		close(fd);
+		RUN_UNTIL(&l, poller_trouble(l.poller, &detail) == TROUBLE_OTHER);
+		assert_string_equal(detail, cases[i][2]);
+		line_close(&l);
+	}
+}
+
 static void test_nomad_needs_to_tell_its_id_only_once(void **state)
 {
 	const struct driver driver = {.read = ask_gauges, .doubt = driver_nomad.doubt};
@@ -1639,6 +1714,7 @@ int main(void)
 		cmocka_unit_test(test_what_tags_mean),
 		cmocka_unit_test(test_consul_after_its_restart),
 		cmocka_unit_test(test_a_full_node_still_has_a_document),
+		cmocka_unit_test(test_failures_take_no_room_from_services),
 		cmocka_unit_test(test_docker_ports_versions_and_signals),
 		cmocka_unit_test(test_nomad_holds_a_result_while_a_new_check_is_pending),
 		cmocka_unit_test(test_consul_without_output_holds_a_result_for_a_while),
@@ -1653,6 +1729,7 @@ int main(void)
 		cmocka_unit_test(test_consul_drops_a_service_with_a_very_long_id),
 		cmocka_unit_test(test_blocking_queries_leave_room_for_others),
 		cmocka_unit_test(test_nomad_needs_to_tell_its_id_only_once),
+		cmocka_unit_test(test_an_unusable_answer_is_explained),
 		cmocka_unit_test(test_offer_all_ignores_a_wrong_tag),
 		cmocka_unit_test(test_which_words_of_consul_are_a_time_out),
 		cmocka_unit_test(test_the_output_of_a_passing_check_causes_no_request),

@@ -228,7 +228,8 @@ static void add_mistake(struct maker *g, const char *task, const struct offered 
 					       arena_strdup(arena, o->routers)});
 	else
 		reject(g, task, o,
-			arena_printf(g->to->scratch, "%s (%s)", str_or(o->problem, "?"),
+			arena_printf(g->to->scratch, "%s (%s)",
+				str_or(o->problem, "a tag is wrong; its own node says why"),
 				str_or(o->origin, "?")),
 			o->fix);
 }

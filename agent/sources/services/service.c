@@ -12,6 +12,7 @@
 #include "agent/base/ini.h"
 #include "agent/base/scaled.h"
 #include "agent/base/util.h"
+#include "agent/cluster/facts/documents.h"
 #include "agent/sources/services/database.h"
 #include "agent/sources/services/spelling.h"
 #include "agent/sources/services/words.h"
@@ -76,23 +77,23 @@ static size_t count_line(const char *word, const char *text)
 static size_t count_tagged_bytes(const struct offered *o)
 {
 	size_t n_claim = CLAIM_LINE_BYTES + strlen(o->owner);
-	size_t n = sizeof("by  \nfamily 4\nwhy ") + strlen(o->owner) + strlen(o->origin) +
-		   strlen(str_or(o->problem, "")) + n_claim + strlen(o->vip);
+	size_t n = sizeof("by  \nfamily 4\n") + strlen(o->owner) + strlen(o->origin) +
+		   n_claim + strlen(o->vip);
 
 	for (const char *route = NULL;
 		o->state != OFFERED_MISTAKEN && (route = offered_next_route(o, route));)
 		n += n_claim + strcspn(route, "/") + 2;
-	return n + count_line("routes", o->routes) + count_line("routers", o->routers) +
-	       count_line("fix", o->fix);
+	return n + count_line("routes", o->routes) + count_line("routers", o->routers);
 }
 
+/* The lines "why" and "fix" do not count, so a failure never takes the room of a service. */
 static size_t count_bytes(const struct offered *o)
 {
 	return strlen(o->name) + strlen(o->vip) + (o->address.family ? AT_LINE_MAX : 0) +
 		     (options_are_set(&o->options) ? WITH_LINE_MAX : 0) +
 		     (*o->host ? sizeof("host ") + strlen(o->host) : 0) +
 		     (str_starts_with(str_or(o->check, ""), SERVICE_GRPC) ? sizeof(SICK_LINE) : 0) +
-		     (o->owner ? count_tagged_bytes(o) : count_line("why", o->problem));
+		     (o->owner ? count_tagged_bytes(o) : 0);
 }
 
 bool offered_add(struct offered_list *l, const struct offered *o)
@@ -814,8 +815,15 @@ static void write_service(FILE *f, const struct offered *o)
 		fprintf(f, "host %s\n", o->host);
 	if (o->owner)
 		write_tagged(f, o);
-	if (o->problem)
-		fprintf(f, "why %s\n", o->problem);
+}
+
+/* Writes a line that only people read, if it fits into `room` bytes. */
+static void write_remark(FILE *f, const char *word, const char *text, size_t *room)
+{
+	if (!text || count_line(word, text) > *room)
+		return;
+	*room -= count_line(word, text);
+	fprintf(f, "%s %s\n", word, text);
 }
 
 static void write_endpoint(FILE *f, const char *word, const struct ip_addr *a, uint16_t port)
@@ -852,7 +860,8 @@ static void write_own(FILE *f, const struct offered *o)
 		fprintf(f, "interval %" PRIu64 "\n", o->check_interval);
 }
 
-static char *to_text(const struct offered_list *l, bool own)
+/* `room` is the most bytes of all remarks. */
+static char *to_text(const struct offered_list *l, bool own, size_t room)
 {
 	char *text = NULL;
 	size_t n;
@@ -868,10 +877,10 @@ static char *to_text(const struct offered_list *l, bool own)
 		const struct offered *o = &l->list[i];
 
 		write_service(f, o);
+		write_remark(f, "why", o->problem, &room);
 		if (own)
 			write_own(f, o);
-		if (o->fix)
-			fprintf(f, "fix %s\n", o->fix);
+		write_remark(f, "fix", o->fix, &room);
 		if (o->routers)
 			fprintf(f, "routers %s\n", o->routers);
 		if (o->listens_only6)
@@ -890,12 +899,14 @@ static char *to_text(const struct offered_list *l, bool own)
 
 char *offered_to_text(const struct offered_list *l)
 {
-	return to_text(l, false);
+	AUTO_FREE char *bare = to_text(l, false, 0);
+
+	return to_text(l, false, DOCUMENT_BYTES_MAX - MIN(strlen(bare), DOCUMENT_BYTES_MAX));
 }
 
 char *offered_to_state(const struct offered_list *l)
 {
-	return to_text(l, true);
+	return to_text(l, true, SIZE_MAX);
 }
 
 /* A word of a later version says nothing. */

@@ -281,7 +281,7 @@ size_t offered_read(struct offered_list *to, const struct offered_file *file, FI
 /* Adds the services of `before` (may be NULL) that came from a file that cannot be read; `path` NULL: from any file. */
 void offered_keep(struct offered_list *to, const struct offered_list *before, const char *path);
 
-/* The document; the caller frees. */
+/* The document, with as many lines "why" and "fix" as fit; the caller frees. */
 char *offered_to_text(const struct offered_list *l);
 /* Survives any bytes. */
 void offered_from_text(struct offered_list *ret, const void *text, size_t n);

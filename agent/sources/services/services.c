@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "agent/base/disarm.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
@@ -274,7 +275,7 @@ static void tell_others(struct services *s)
 	r = facts_set(s->facts, SERVICES_DOCUMENT, (const uint8_t *)text,
 		offered_is_empty(own) ? 0 : strlen(text));
 	if (r < 0)
-		log_error("services: cannot tell the other nodes: %s", strerror(-r));
+		log_error("services: cannot tell the other nodes: %s", facts_error_text(r));
 }
 
 static void tell_services(struct services *s)
@@ -310,6 +311,9 @@ static void tell_problems(struct services *s)
 		if (list[i].problem && list[i].gist)
 			fprintf(f, "gist %u %s %s\n", list[i].port, list[i].name, list[i].gist);
 	fclose(f);
+	/* Other nodes get the lines that fit. */
+	while (n > DOCUMENT_BYTES_MAX || (n && s->problems[n - 1] != '\n'))
+		n--;
 	(void)facts_set(s->facts, PROBLEMS, (const uint8_t *)s->problems, n);
 }
 
@@ -398,10 +402,7 @@ static char *find_line(const struct services *s, const struct vip_backend *b, co
 		line = strtok_r(NULL, "\n", &save)) {
 		if (strncmp(line, key, n_key) != 0)
 			continue;
-		for (char *p = line; *p; p++) /* another node wrote it, and a terminal shows it */
-			if (*p < ' ' || *p > '~')
-				*p = '?';
-		return xasprintf("%.120s", line + n_key);
+		return disarm(xasprintf("%.120s", line + n_key)); /* another node wrote it */
 	}
 	return NULL;
 }
