@@ -7,7 +7,7 @@ from authority import VALIDITY, Authority
 from cluster import HELLOWORLD, Cluster, wait_until
 from port import PORT
 from prometheus import Prometheus
-from public import make_autocert, reloads
+from public import Public, ask_haproxy, make_autocert, reloads
 from test_pools import Pools, pool
 
 HOSTS = "a.example.com", "b.example.com"
@@ -95,6 +95,26 @@ def test_life_of_a_certificate(pools, pause):
                "status says why", timeout=2 * VALIDITY)
     for node in pools.public:
         assert authority.serial(node, HOSTS[0])
+
+
+@pytest.mark.long
+def test_the_name_of_haproxys_folder_stays_text():
+    """The folder is named in the configuration, in a shell's command, and in the commands for maps and certificates."""
+    with Cluster(nodes=2) as cluster:
+        authority, host = Authority(cluster), HOSTS[0]
+        public = Public(cluster, kernel="none", acme_accept_terms="yes", acme_directory=authority.url)
+        public.folder = cluster.dir / r"""Bob's "a;b"(\#1)"""
+        public.start()
+        authority.resolve(host, public.node)
+        before = public.reloads()
+        cluster.deploy("/shop", app_labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": host})
+        wait_until(lambda: "shop" in public.get(host), "the map has the route")
+        first = wait_until(lambda: authority.certificate(public.node, host), "it has a certificate", timeout=60)
+        public.node.vipctl("pool", "renew", host, json=False)
+        wait_until(lambda: authority.certificate(public.node, host) != first, "it has the next one")
+        wait_until(lambda: ask_haproxy(public.folder / "haproxy.sock", "show ssl cert").count(host) == 1,
+                   "HAProxy has dropped the first one")
+        assert public.reloads() == before
 
 
 @pytest.mark.long

@@ -120,7 +120,7 @@ static char *ask_haproxy(const struct pool *p)
 		AUTO_FREE char *program = xasprintf("%s/haproxy", folder);
 
 		settings.program = program;
-		if (*folder == '/' && !strchr(folder, '\'') && access(program, X_OK) == 0)
+		if (*folder == '/' && access(program, X_OK) == 0)
 			return folder_check_pool(&settings, p);
 	}
 	return NULL;

@@ -16,6 +16,7 @@
 #include "agent/ingress/haproxy/folder.h"
 #include "agent/ingress/haproxy/map.h"
 #include "agent/ingress/haproxy/runtime.h"
+#include "agent/ingress/haproxy/syntax.h"
 
 /* ---- files ---- */
 
@@ -111,56 +112,57 @@ static struct paths read_folder(const char *folder)
 }
 
 /* HAProxy answers with the folder in a comment, and then a path and the names in the certificate on each line. */
-static struct paths read_list(char *answer)
+static struct paths read_list(char *answer, const char *folder)
 {
 	struct paths p = paths_new();
 	char *line;
 
 	while ((line = strsep(&answer, "\n")))
-		if (*line == '/')
-			strset_add(&p.set, line, strcspn(line, " "));
+		if (str_starts_with(line, folder))
+			strset_add(&p.set, line, strlen(folder) + strcspn(line + strlen(folder), " "));
 	return p;
 }
 
-static void add(const struct haproxy_settings *settings, const char *path)
+/* `list` is the folder's path as a word of a command, here and in drop(). */
+static void add(const char *socket, const char *list, const char *path)
 {
-	AUTO_FREE char *text = file_content(path), *commands = NULL;
-	AUTO_FREE char *create = xasprintf("new ssl cert %s", path), *set = NULL;
+	AUTO_FREE char *text = file_content(path), *file = syntax_escape_for_command(path);
+	AUTO_FREE char *create = xasprintf("new ssl cert %s", file), *set = NULL, *commands = NULL;
 
 	if (!text)
 		return;
-	set = xasprintf("set ssl cert %s <<\n%s", path, text);
-	commands = xasprintf(
-		"commit ssl cert %s\nadd ssl crt-list %s %s\n", path, settings->certificates, path);
-	free(runtime_ask(settings->socket, create));
-	free(runtime_ask(settings->socket, set));
-	(void)runtime_tell(settings->socket, commands);
+	set = xasprintf("set ssl cert %s <<\n%s", file, text);
+	commands = xasprintf("commit ssl cert %s\nadd ssl crt-list %s %s\n", file, list, file);
+	free(runtime_ask(socket, create));
+	free(runtime_ask(socket, set));
+	(void)runtime_tell(socket, commands);
 }
 
-static void drop(const struct haproxy_settings *settings, const char *path)
+static void drop(const char *socket, const char *list, const char *path)
 {
-	AUTO_FREE char *commands = xasprintf(
-		"del ssl crt-list %s %s\ndel ssl cert %s\n", settings->certificates, path, path);
+	AUTO_FREE char *file = syntax_escape_for_command(path);
+	AUTO_FREE char *commands = xasprintf("del ssl crt-list %s %s\ndel ssl cert %s\n", list, file, file);
 
-	(void)runtime_tell(settings->socket, commands);
+	(void)runtime_tell(socket, commands);
 }
 
 static void follow_files(const struct haproxy_settings *settings, bool awaits_reload)
 {
-	AUTO_FREE char *command = xasprintf("show ssl crt-list %s", settings->certificates);
+	AUTO_FREE char *list = syntax_escape_for_command(settings->certificates);
+	AUTO_FREE char *command = xasprintf("show ssl crt-list %s", list);
 	AUTO_FREE char *answer = runtime_ask(settings->socket, command);
 	struct paths have, want;
 
 	if (!answer || *answer != '#') /* it comes with the next reload */
 		return;
-	have = read_list(answer);
+	have = read_list(answer, settings->certificates);
 	want = read_folder(settings->certificates);
 	for (size_t i = 0; i < want.set.n; i++)
 		if (!has_path(&have, want.set.strings[i]))
-			add(settings, want.set.strings[i]);
+			add(settings->socket, list, want.set.strings[i]);
 	for (size_t i = 0; i < have.set.n && !awaits_reload; i++)
 		if (!has_path(&want, have.set.strings[i]))
-			drop(settings, have.set.strings[i]);
+			drop(settings->socket, list, have.set.strings[i]);
 	paths_done(&have);
 	paths_done(&want);
 }
@@ -168,12 +170,11 @@ static void follow_files(const struct haproxy_settings *settings, bool awaits_re
 bool certificates_follow(
 	const struct haproxy_settings *settings, const char *challenges, bool awaits_reload)
 {
-	AUTO_FREE char *command = xasprintf("show map %s", settings->challenges);
-	AUTO_FREE char *have = runtime_ask(settings->socket, command), *commands = NULL;
+	AUTO_FREE char *have = runtime_read_map(settings->socket, settings->challenges), *commands = NULL;
 	size_t n;
 	FILE *out;
 
-	if (!have || strncmp(have, "Unknown", 7) == 0)
+	if (!have)
 		return false;
 	out = open_memstream(&commands, &n);
 	map_plan(out, settings->challenges, have, challenges);

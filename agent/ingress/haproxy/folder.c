@@ -20,6 +20,7 @@
 #include "agent/ingress/haproxy/confine.h"
 #include "agent/ingress/haproxy/dispatch.h"
 #include "agent/ingress/haproxy/naming.h"
+#include "agent/ingress/haproxy/syntax.h"
 
 /* The longest path of the folder with HAProxy's internal sockets. HAProxy accepts 97 bytes for a socket's path, and the
  * slash and the socket's name take 17. */
@@ -187,7 +188,8 @@ static char *alerts_of(const char *output)
 static int run(const struct haproxy_settings *settings, int rules, const char *arguments,
 	char output[static OUTPUT_MAX])
 {
-	AUTO_FREE char *command = xasprintf("exec '%s' %s 2>&1", settings->program, arguments);
+	AUTO_FREE char *word = syntax_quote("%s", settings->program);
+	AUTO_FREE char *command = xasprintf("exec %s %s 2>&1", word, arguments);
 	/* NOLINTNEXTLINE(cert-env33-c): all paths are vipd's own, and quoted */
 	FILE *program = rules < 0 ? popen(command, "re") : landlock_popen(rules, command);
 
@@ -220,7 +222,7 @@ static void log_unconfined(const struct haproxy_settings *settings, const char *
 static int run_check(const struct haproxy_settings *settings, int rules, const char *folder,
 	char output[static OUTPUT_MAX])
 {
-	AUTO_FREE char *arguments = xasprintf("-c -f '%s'", folder);
+	AUTO_FREE char *word = syntax_quote("%s", folder), *arguments = xasprintf("-c -f %s", word);
 	int status;
 
 	if (rules < 0 && shortage_is_error(-rules))

@@ -4,6 +4,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
+#include "agent/ingress/haproxy/syntax.h"
 
 struct entries {
 	struct arena *arena;
@@ -50,6 +51,7 @@ static void entries_done(struct entries *e)
 void map_plan(FILE *commands, const char *path, const char *have_text, const char *want_text)
 {
 	struct entries have = read_entries(have_text), want = read_entries(want_text);
+	AUTO_FREE char *map = syntax_escape_for_command(path);
 
 	for (size_t i = 0; i < want.keys.n; i++) {
 		const char *key = want.keys.strings[i];
@@ -59,8 +61,8 @@ void map_plan(FILE *commands, const char *path, const char *have_text, const cha
 		if (n == 1 && strcmp(have.values[k], want.values[i]) == 0)
 			continue;
 		if (n > 1)
-			fprintf(commands, "del map %s %s\n", path, key);
-		fprintf(commands, "%s map %s %s %s\n", n == 1 ? "set" : "add", path, key,
+			fprintf(commands, "del map %s %s\n", map, key);
+		fprintf(commands, "%s map %s %s %s\n", n == 1 ? "set" : "add", map, key,
 			want.values[i]);
 	}
 	/* What is closed stays until the routes around it are gone. */
@@ -70,7 +72,7 @@ void map_plan(FILE *commands, const char *path, const char *have_text, const cha
 
 			if ((strcmp(have.values[i], MAP_NOWHERE) == 0) == closed &&
 				strset_find(&want.keys, key, strlen(key)) == STRSET_NONE)
-				fprintf(commands, "del map %s %s\n", path, key);
+				fprintf(commands, "del map %s %s\n", map, key);
 		}
 	entries_done(&have);
 	entries_done(&want);

@@ -2,9 +2,10 @@
 #include "agent/ingress/haproxy/naming.h"
 
 #include "agent/base/util.h"
+#include "agent/ingress/haproxy/syntax.h"
 
 #define SLOT_PREFIX "service"
-#define BACKEND_LINE "backend '"
+#define BACKEND_LINE "backend "
 #define SLOT_LINE "\tserver " SLOT_PREFIX
 
 char *naming_file(const char *pool, enum pool_file file)
@@ -91,14 +92,15 @@ char *naming_group_of_server(const char *backend, const char *server, unsigned l
 
 void naming_put_backend(FILE *out, const char *pool, const char *backend, const char *defaults)
 {
-	fprintf(out, "\n" BACKEND_LINE "%s.%s' from %s\n", pool, backend, defaults);
+	syntax_put_word(out, "\n" BACKEND_LINE, "%s.%s", pool, backend);
+	fprintf(out, " from %s\n", defaults);
 }
 
 char *naming_read_backend(const char *line)
 {
-	if (!str_starts_with(line, BACKEND_LINE))
+	if (!str_starts_with(line, BACKEND_LINE "'"))
 		return NULL;
-	line += strlen(BACKEND_LINE);
+	line += strlen(BACKEND_LINE "'");
 	return xstrndup(line, strcspn(line, "'"));
 }
 

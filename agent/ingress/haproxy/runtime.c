@@ -11,6 +11,7 @@
 #include "agent/base/log.h"
 #include "agent/base/shortage.h"
 #include "agent/base/util.h"
+#include "agent/ingress/haproxy/syntax.h"
 
 /* HAProxy 2.6 drops a line of more than 16,384 bytes without a word. */
 #define LINE_MAX_BYTES 8000
@@ -189,6 +190,15 @@ int runtime_tell(const char *socket, const char *commands)
 }
 
 /* One question, since each answer has to wait until HAProxy gets the processor. */
+char *runtime_read_map(const char *socket, const char *path)
+{
+	AUTO_FREE char *word = syntax_escape_for_command(path);
+	AUTO_FREE char *command = xasprintf("show map %s", word);
+	AUTO_FREE char *answer = runtime_ask(socket, command);
+
+	return answer && !str_starts_with(answer, "Unknown") ? STEAL(answer) : NULL;
+}
+
 struct slots *runtime_read_slots(const char *socket, const char *backend)
 {
 	AUTO_FREE char *question =

@@ -16,5 +16,7 @@ bool runtime_has_ended(const char *socket);
 int runtime_ping(const char *socket);
 /* Sends commands, one a line, that need no answer. 0 or a negative errno. */
 int runtime_tell(const char *socket, const char *commands);
+/* Returns HAProxy's answer to "show map", or NULL if it does not answer or has not loaded that map. Caller frees. */
+char *runtime_read_map(const char *socket, const char *path);
 /* The slots of a backend as HAProxy has them, or of all backends (""); NULL as above, or if there is no such backend. */
 struct slots *runtime_read_slots(const char *socket, const char *backend);

@@ -3,28 +3,83 @@
 
 #include <ctype.h>
 #include <limits.h>
+#include <stdarg.h>
 
 #include "agent/base/util.h"
 
 #define BLANKS " \t\r\n"
 
-void syntax_put_quoted(FILE *out, const char *text)
+__attribute__((format(printf, 1, 0))) static char *quote_word(const char *format, va_list ap)
 {
-	fputc('\'', out);
-	for (; *text; text++)
-		if (*text == '\'')
-			fputs("'\\''", out);
+	AUTO_FREE char *text = NULL;
+	char *word, *end;
+
+	if (vasprintf(&text, format, ap) < 0)
+		abort();
+	end = word = xcalloc(4 * strlen(text) + 3, 1);
+	*end++ = '\'';
+	for (const char *c = text; *c; c++)
+		if (*c == '\'')
+			end = stpcpy(end, "'\\''");
 		else
-			fputc(*text, out);
-	fputc('\'', out);
+			*end++ = *c;
+	*end = '\'';
+	return word;
+}
+
+char *syntax_quote(const char *format, ...)
+{
+	va_list ap;
+	char *word;
+
+	va_start(ap, format);
+	word = quote_word(format, ap);
+	va_end(ap);
+	return word;
+}
+
+void syntax_put_word(FILE *out, const char *before, const char *format, ...)
+{
+	AUTO_FREE char *word = NULL;
+	va_list ap;
+
+	va_start(ap, format);
+	word = quote_word(format, ap);
+	va_end(ap);
+	fprintf(out, "%s%s", before, word);
+}
+
+/* HAProxy removes quotes twice: from the word, and then from each argument in it. */
+char *syntax_quote_argument(const char *text)
+{
+	AUTO_FREE char *argument = syntax_quote("%s", text);
+
+	return strpbrk(text, BLANKS "'\"\\#,()") ? syntax_quote("%s", argument) : xstrdup(text);
+}
+
+char *syntax_quote_endpoint(const char *address, int port)
+{
+	return syntax_quote(strchr(address, ':') ? "[%s]:%d" : "%s:%d", address, port);
+}
+
+char *syntax_escape_for_command(const char *text)
+{
+	char *word = xcalloc(2 * strlen(text) + 1, 1), *end = word;
+
+	for (; *text; text++) {
+		if (strchr(" \t;\\", *text))
+			*end++ = '\\';
+		*end++ = *text;
+	}
+	return word;
 }
 
 void syntax_put_condition(FILE *out, const char *fetch, const char *match, const char *pattern)
 {
 	if (!pattern)
 		return;
-	fprintf(out, " { %s -m %s -- ", fetch, match);
-	syntax_put_quoted(out, pattern);
+	fprintf(out, " { %s -m %s --", fetch, match);
+	syntax_put_word(out, " ", "%s", pattern);
 	fputs(" }", out);
 }
 

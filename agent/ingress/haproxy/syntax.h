@@ -5,8 +5,18 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* Writes `text` in quotes, so that HAProxy reads one word, whatever characters it has. */
-void syntax_put_quoted(FILE *out, const char *text);
+/* Returns the formatted text in quotes, so that HAProxy reads one word. A shell reads it the same way. The text must
+ * have no line break. All functions that quote for the configuration build on this one. Caller frees. */
+__attribute__((format(printf, 1, 2))) char *syntax_quote(const char *format, ...);
+/* Writes `before` as it is, and then the formatted text in quotes. */
+__attribute__((format(printf, 3, 4))) void syntax_put_word(
+	FILE *out, const char *before, const char *format, ...);
+/* Returns `text` as an argument, such as FILE in "map(FILE)", for a word that is not in quotes yet. Caller frees. */
+char *syntax_quote_argument(const char *text);
+/* Returns "'ADDRESS:PORT'", with brackets for IPv6. Caller frees. */
+char *syntax_quote_endpoint(const char *address, int port);
+/* Returns `text` as one word of a command at HAProxy's socket, where quotes have no meaning. Caller frees. */
+char *syntax_escape_for_command(const char *text);
 /* Writes the condition " { FETCH -m MATCH -- 'pattern' }", or nothing if `pattern` is NULL. */
 void syntax_put_condition(FILE *out, const char *fetch, const char *match, const char *pattern);
 
