@@ -9,15 +9,16 @@ dep_resolv = cc.find_library('resolv')
 lib_vipctl = static_library('vipctl',
   'vipctl/answer.c', 'vipctl/client.c', 'vipctl/columns.c', 'vipctl/disarm.c', 'vipctl/echo.c', 'vipctl/host_names.c', 'vipctl/json_errors.c', 'vipctl/program.c', 'vipctl/show.c', 'vipctl/style.c', 'vipctl/suggest.c',
   'vipctl/doctor/check_cluster.c', 'vipctl/doctor/check_containers.c', 'vipctl/doctor/check_daemon.c', 'vipctl/doctor/check_dcos.c', 'vipctl/doctor/check_host.c', 'vipctl/doctor/check_link.c',
+  'vipctl/doctor/check_haproxy.c',
   'vipctl/doctor/check_tuning.c', 'vipctl/doctor/check_names.c', 'vipctl/doctor/check_network.c',
   'vipctl/doctor/check_settings.c', 'vipctl/doctor/checks.c', 'vipctl/doctor/containers.c',
   'vipctl/doctor/filter.c', 'vipctl/doctor/firewall.c', 'vipctl/doctor/gather.c', 'vipctl/doctor/listed.c', 'vipctl/doctor/probe.c',
   'vipctl/setup/membership.c', 'vipctl/setup/network.c', 'vipctl/setup/neighbours.c', 'vipctl/setup/outcome.c', 'vipctl/setup/settings.c',
   'vipctl/setup/setup.c', 'vipctl/setup/token.c', 'vipctl/setup/unit.c',
-  dependencies: [dep_config, dep_dns, dep_findings, dep_keys, dep_mesos, dep_json, dep_curl, dep_mnl],
+  dependencies: [dep_config, dep_dns, dep_findings, dep_ingress, dep_keys, dep_mesos, dep_json, dep_curl, dep_mnl],
   include_directories: root_inc)
 dep_vipctl = declare_dependency(link_with: lib_vipctl,
-  dependencies: [dep_config, dep_dns, dep_findings, dep_keys, dep_mesos, dep_json, dep_curl, dep_hostport, dep_resolv],
+  dependencies: [dep_config, dep_dns, dep_findings, dep_ingress, dep_keys, dep_mesos, dep_json, dep_curl, dep_hostport, dep_resolv],
   include_directories: root_inc)
 
 vipctl = executable('vipctl',
@@ -33,7 +34,7 @@ vipctl = executable('vipctl',
   'vipctl/vip_clients.c',
   'vipctl/why/identity.c', 'vipctl/why/visitor.c',
   'vipctl/why/name.c', 'vipctl/why/request.c', 'vipctl/why/show.c', 'vipctl/why/visit.c', version_commit, for_sanitizer,
-  dependencies: [dep_vipctl, dep_service, dep_ingress, dep_crypt],
+  dependencies: [dep_vipctl, dep_service, dep_crypt],
   install: true)
 
 install_data('vipctl/vipctl.bash', rename: 'vipctl',

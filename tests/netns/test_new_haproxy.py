@@ -9,6 +9,7 @@ import pytest
 import sites as world
 import test_site_login
 import test_site_sticky
+import test_sites
 from cluster import Cluster, wait_until
 from namespace import inside
 from public import Public, ask_haproxy
@@ -42,6 +43,7 @@ def test_a_site():
         assert sites.apps["web"].output().count("/die") == 1
         assert sites.curl("https://other.example.com/").status == 404
         assert sites.hops_open_to("nobody") == []
+        test_sites.test_doctor_tells_whether_haproxy_cuts_off_pages(sites)
 
 
 def test_leading_slashes():

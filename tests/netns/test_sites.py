@@ -52,6 +52,12 @@ def own_pool(sites, name, port, backend=(), **more):
     return said
 
 
+def test_doctor_tells_whether_haproxy_cuts_off_pages(sites):
+    findings = sites.public.vipctl("doctor")["findings"]
+    is_told = any("Early Hints" in finding["text"] for finding in findings)
+    assert sites.curl("/hinted").body == ("ha" if is_told else "half"), findings
+
+
 @pytest.mark.parametrize("way", ["first", "second", "http2", "own pool"])
 def test_a_post_is_executed_once(sites, way):
     if way == "own pool":

@@ -12,6 +12,7 @@
     /status?n=   with this status
     /cookies?n=  with so many cookies of 1,000 bytes
     /until-close, /trailer, /early, /moved: without a length; with a trailer; after 103; with a redirect
+    /hinted      sends 103 and the first half of its answer in one packet, and the second half after a pause
     /to/URL      redirects there
     /circle, /circle-by-http, /session: redirect to themselves; the last one until it gets its cookie
     /broken, /broken-page: status 500 with an unclean text; 503 with HTML
@@ -158,6 +159,12 @@ class Site(http.server.BaseHTTPRequestHandler):
     def on_early(self, _):
         self.send(103, ["Link: </a.css>; rel=preload"])
         self.answer(b"ok")
+
+    def on_hinted(self, _):
+        self.wfile.write(b"HTTP/1.1 103 X\r\n\r\nHTTP/1.1 200 X\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nha\r\n")
+        if self.waits(1):
+            self.chunk(b"lf")
+            self.chunk(b"")
 
     def on_moved(self, _):
         self.answer(b"", f"Location: https://{self.headers['Host']}/new", status=302)

@@ -3,10 +3,10 @@
 /*
  * The part of HAProxy's configuration that brings a request from a frontend to its backend.
  *
- * If a server closes without an answer, HAProxy answers 502 only to the first request of a connection by HTTP/1.1. To all
- * others it signals that nothing was done, and the client sends its POST again. So all methods but GET and HEAD take an *inner
- * hop*: a new connection to one more frontend of the same HAProxy. There each request is the first. That frontend chooses the
- * backend itself, because after a reload it belongs to the next process, whose backends may have other names.
+ * If a server closes without an answer, HAProxy before 2.6.18 or 2.8.10 answers 502 only to the first request of a connection
+ * by HTTP/1.1. To all others it signals that nothing was done, and the client sends its POST again. So all methods but GET
+ * and HEAD take an *inner hop*: a new connection to one more frontend of the same HAProxy. There each request is the first. That
+ * frontend chooses the backend itself, because after a reload it belongs to the next process, whose backends may have other names.
  */
 #include <stdio.h>
 

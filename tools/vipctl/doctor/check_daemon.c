@@ -237,4 +237,5 @@ void check_pools(const struct facts *f, struct findings *out)
 {
 	if (listed_is_well(f, out) && get_length(get(f->status, "pools")))
 		findings_add(out, SEVERITY_OK, NULL, NULL, "enough nodes run each pool");
+	check_haproxy(f, out);
 }
