@@ -14,6 +14,8 @@
 /* A kilobyte, so that files fill up soon. */
 static char *line_of(const struct event *e)
 {
+	if (e->text)
+		return xasprintf("{\"text\":\"%s\"}\n", e->text);
 	return xasprintf("%1023llu\n", (unsigned long long)e->weight);
 }
 
@@ -128,12 +130,61 @@ static void test_is_bounded(void **state)
 	expect(f, n, 5 * n / 2 - 1);
 }
 
+static void tell(struct fixture *f, unsigned number)
+{
+	AUTO_FREE char *text = xasprintf("%u", number);
+
+	events_add(f->events, &(struct event){.text = text});
+	journal_wake(f->journal);
+}
+
+static void expect_timeline(const struct fixture *f, unsigned first, unsigned last)
+{
+	AUTO_FREE char *all = journal_timeline(f->journal);
+	char *at = all;
+
+	for (unsigned i = first; i <= last; i++) {
+		AUTO_FREE char *wanted = xasprintf("{\"text\":\"%u\"}", i);
+
+		assert_string_equal(strsep(&at, "\n"), wanted);
+	}
+	assert_string_equal(at, "");
+}
+
+static void test_timeline_has_the_last_texts(void **state)
+{
+	static const char damage[] = "{\"text\":\"cut\n{\"text\":\"half\0\0";
+	struct fixture *f = *state;
+	FILE *file;
+
+	tell(f, 1);
+	add(f, 0, EVENTS_KEPT - 1);
+	stop(f);
+	start(f);
+	tell(f, 2);
+	expect_timeline(f, 1, 2);
+	stop(f);
+	assert_non_null(file = fopen(f->path, "ae"));
+	assert_int_equal(fwrite(damage, sizeof(damage) - 1, 1, file), 1);
+	assert_int_equal(fclose(file), 0);
+	start(f);
+	tell(f, 3);
+	stop(f);
+	start(f);
+	expect_timeline(f, 1, 3);
+	for (unsigned i = 4; i <= JOURNAL_TIMELINE + 1; i++)
+		tell(f, i);
+	add(f, 0, 2 * EVENTS_KEPT);
+	expect_timeline(f, 2, JOURNAL_TIMELINE + 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 			test_goes_back_to_before_a_restart, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_is_bounded, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_timeline_has_the_last_texts, set_up, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,10 +1,16 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/inspect/history/journal.h"
 
+#include <fcntl.h>
+#include <json-c/json.h>
 #include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include "agent/base/array.h"
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
+#include "agent/inspect/put.h"
 
 /* Events that are written at once, a few microseconds each, and the time until the next ones. */
 #define EVENTS_AT_ONCE 64
@@ -21,10 +27,102 @@ struct journal {
 	sd_event_source *timer;
 	uint64_t next; /* the event to be written */
 	struct state_file *file;
+	uint64_t next_for_timeline;
+	size_t n_timeline;
+	char *timeline[JOURNAL_TIMELINE]; /* These are lines with their ends; the oldest comes first. */
 };
 
 static const struct state_format journal_format = {
 	.log_max = JOURNAL_BYTES, .loss = "vipctl events will not show what happens now"};
+
+/* Returns NULL unless it is a regular file: a pipe would block, and a device may have no end. */
+static FILE *open_to_read(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	struct stat st;
+	FILE *f = fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) ? fdopen(fd, "r") : NULL;
+
+	if (!f && fd >= 0)
+		close(fd);
+	return f;
+}
+
+/* --- the timeline ---------------------------------------------------------- */
+
+static void timeline_remove(struct journal *j, size_t i)
+{
+	free(j->timeline[i]);
+	ARRAY_REMOVE(j->timeline, j->n_timeline, i);
+}
+
+/* Takes the line over. */
+static void timeline_add(struct journal *j, char *line)
+{
+	if (j->n_timeline == JOURNAL_TIMELINE)
+		timeline_remove(j, 0);
+	j->timeline[j->n_timeline++] = line;
+}
+
+static void timeline_add_new(struct journal *j)
+{
+	for (; j->next_for_timeline < events_next(j->events); j->next_for_timeline++) {
+		const struct event *e = events_get(j->events, j->next_for_timeline);
+
+		if (e && e->text)
+			timeline_add(j, j->line(e));
+	}
+}
+
+static void timeline_add_stored(struct journal *j, const char *path)
+{
+	FILE *f = open_to_read(path);
+	AUTO_FREE char *line = NULL;
+	size_t size = 0;
+
+	if (!f)
+		return;
+	for (ssize_t n; (n = getline(&line, &size, f)) > 0;) {
+		const char *zero = memrchr(line, '\0', (size_t)n); /* A power cut leaves these. */
+		const char *begin = zero ? zero + 1 : line;
+
+		if (line[n - 1] == '\n' && strstr(begin, "\"text\":\""))
+			timeline_add(j, xstrdup(begin));
+	}
+	fclose(f);
+}
+
+/* Only the lines that stay are parsed, to drop those that a full disk has cut. All would delay the start. */
+static void timeline_restore(struct journal *j)
+{
+	timeline_add_stored(j, j->older);
+	timeline_add_stored(j, j->path);
+	for (size_t i = j->n_timeline; i-- > 0;) {
+		json_object *o = json_tokener_parse(j->timeline[i]);
+
+		if (json_object_is_type(o, json_type_object)) {
+			free(j->timeline[i]);
+			j->timeline[i] = put_to_text(o);
+		} else {
+			json_object_put(o);
+			timeline_remove(j, i);
+		}
+	}
+}
+
+char *journal_timeline(const struct journal *j)
+{
+	size_t n = 1;
+	char *text, *end;
+
+	for (size_t i = 0; i < j->n_timeline; i++)
+		n += strlen(j->timeline[i]);
+	text = end = xcalloc(n, 1);
+	for (size_t i = 0; i < j->n_timeline; i++)
+		end = stpcpy(end, j->timeline[i]);
+	return text;
+}
+
+/* --- writing --------------------------------------------------------------- */
 
 /* Writes the next ones. True if there are more. */
 static bool write_some(struct journal *j)
@@ -67,7 +165,10 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 
 void journal_wake(struct journal *j)
 {
-	if (j && !timer_is_on(j->timer))
+	if (!j)
+		return;
+	timeline_add_new(j);
+	if (!timer_is_on(j->timer))
 		timer_at(j->timer, now_ns() + NEXT_EVENTS);
 }
 
@@ -113,8 +214,8 @@ struct control_stream journal_stream(const struct journal *j)
 {
 	struct reading *r = xcalloc(1, sizeof(*r));
 
-	r->files[0] = fopen(j->older, "re");
-	r->files[1] = fopen(j->path, "re");
+	r->files[0] = open_to_read(j->older);
+	r->files[1] = open_to_read(j->path);
 	return (struct control_stream){reading_next, reading_done, r, false};
 }
 
@@ -132,6 +233,8 @@ struct journal *journal_new(sd_event *loop, const char *path, const struct event
 	j->line = line;
 	j->next = events_first(events);
 	j->timer = loop_timer(loop, on_time, j);
+	timeline_restore(j);
+	timeline_add_new(j);
 	return j;
 }
 
@@ -143,6 +246,8 @@ struct journal *journal_free(struct journal *j)
 		;
 	state_file_free(j->file);
 	sd_event_source_disable_unref(j->timer);
+	for (size_t i = 0; i < j->n_timeline; i++)
+		free(j->timeline[i]);
 	free(j->path);
 	free(j->older);
 	free(j);

@@ -11,6 +11,7 @@
 
 /* Some 10,000 events: weeks of a quiet cluster, a day of a busy one. */
 #define JOURNAL_BYTES (4 << 20)
+#define JOURNAL_TIMELINE 200
 
 struct journal;
 
@@ -22,5 +23,8 @@ struct journal *journal_free(struct journal *j);
 /* There are new events. They are written soon, and a few at a time. Takes NULL. */
 void journal_wake(struct journal *j);
 
+/* The last JOURNAL_TIMELINE lines that have a text, the oldest first. They are kept in memory, so neither details nor a
+ * full disk take them away. The caller frees the result. */
+char *journal_timeline(const struct journal *j);
 /* All lines, the oldest first. */
 struct control_stream journal_stream(const struct journal *j);

@@ -1044,6 +1044,12 @@ void watch_view(struct watch *w, const struct control_request *request, struct c
 	reply->stream = (struct control_stream){watcher_next, watcher_done, r, r->follow};
 }
 
+void watch_view_timeline(struct watch *w, struct control_reply *reply)
+{
+	reply->type = "application/x-ndjson";
+	reply->body = journal_timeline(w->journal);
+}
+
 void watch_view_history(struct watch *w, struct control_reply *reply)
 {
 	reply->type = "application/x-ndjson";

@@ -56,5 +56,7 @@ void watch_flushed(struct watch *w);
  * one who reads too slowly. */
 void watch_view(
 	struct watch *w, const struct control_request *request, struct control_reply *reply);
+/* GET /v1/timeline: the last events that have a text, also from before a restart. */
+void watch_view_timeline(struct watch *w, struct control_reply *reply);
 /* GET /v1/history: all events in the files, one JSON object a line. */
 void watch_view_history(struct watch *w, struct control_reply *reply);
