@@ -639,7 +639,7 @@ static int open_kernel(struct daemon *d, sd_event *loop)
 		&d->forwarding, loop, d->config, &d->node, d->cluster, d->checker, &handler);
 
 	d->survey = survey_new(d, (struct survey_handler){0});
-	d->meter = meter_new(d->forwarding.auditor, d->config->device);
+	d->meter = meter_new(d->loop, d->forwarding.auditor, d->config->device);
 	d->usage = usage_new(d);
 	open_remaining(d, loop);
 	return r;

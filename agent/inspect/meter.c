@@ -3,6 +3,8 @@
 
 #include <errno.h>
 
+#include "agent/base/loop.h"
+
 /* Readings are at least this far apart: rates over less are noise. */
 #define METER_INTERVAL NSEC_PER_SEC
 /* And so many times as long as one takes: 5 % of a processor, while somebody looks. */
@@ -21,7 +23,9 @@ struct waiter {
 struct meter {
 	struct auditor *auditor;
 	struct audit audit;
-	bool reading;
+	sd_event_source *timer;
+	nsec_t began; /* The last reading began at this time. */
+	bool reading; /* A reading is under way, or waits for the timer. */
 	bool cold; /* the last reading had none before it, and asked for everything: no measure */
 	struct traffic_table *before, *now, *fresh;
 	nsec_t before_at, now_at;
@@ -30,6 +34,11 @@ struct meter {
 	size_t n_waiters;
 	struct waiter *waiters;
 };
+
+nsec_t meter_whole_steps(nsec_t time)
+{
+	return (time / METER_STEP + 1) * METER_STEP;
+}
 
 double meter_rate(uint64_t before, uint64_t now, nsec_t interval)
 {
@@ -75,10 +84,22 @@ static void on_read(struct audit *audit)
 	tell_waiters(m);
 }
 
-static void read_again(struct meter *m)
+static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
-	m->reading = true;
+	struct meter *m = userdata;
+
+	m->began = now_ns();
 	auditor_submit(m->auditor, &m->audit);
+	return 0;
+}
+
+/* If a client has to wait for the reading, it begins at once. */
+static void read_again(struct meter *m, bool is_awaited)
+{
+	nsec_t now = now_ns();
+
+	m->reading = true;
+	timer_at(m->timer, is_awaited ? now : m->began + meter_whole_steps(now - m->began));
 }
 
 static struct meter_view view_of(const struct meter *m)
@@ -101,7 +122,7 @@ bool meter_look(struct meter *m, struct meter_view *ret)
 	nsec_t pause = (m->cold ? 1 : METER_IDLE) * m->stats.last_duration;
 
 	if (m->auditor && !m->reading && age >= METER_INTERVAL && age >= pause)
-		read_again(m);
+		read_again(m, age >= METER_STALE);
 	if (m->reading && age >= METER_STALE)
 		return false;
 	*ret = view_of(m);
@@ -119,11 +140,12 @@ struct meter_stats meter_stats(const struct meter *m)
 	return m->stats;
 }
 
-struct meter *meter_new(struct auditor *auditor, const char *device)
+struct meter *meter_new(sd_event *loop, struct auditor *auditor, const char *device)
 {
 	struct meter *m = xcalloc(1, sizeof(*m));
 
 	m->auditor = auditor;
+	m->timer = loop_timer(loop, on_time, m);
 	m->audit.open = (struct kernel_options){.device = device};
 	m->audit.look = look;
 	m->audit.done = on_read;
@@ -136,6 +158,7 @@ struct meter *meter_free(struct meter *m)
 	if (!m)
 		return NULL;
 	tell_waiters(m);
+	sd_event_source_disable_unref(m->timer);
 	traffic_table_free(m->before);
 	traffic_table_free(m->now);
 	traffic_table_free(m->fresh);

@@ -5,7 +5,13 @@
  * loop, by the auditor's thread; only when somebody asks; and so seldom that it never takes more than
  * 5 % of a processor. Who asks more often gets the last reading, with its age.
  */
+#include <systemd/sd-event.h>
+
 #include "agent/kernel/audit.h"
+
+/* IPVS updates its counters only this often. A rate is right only if its two readings are a multiple of this apart: over
+ * 3 s, it would be a third too low or too high. */
+#define METER_STEP (2 * NSEC_PER_SEC)
 
 struct meter;
 
@@ -19,7 +25,7 @@ struct meter_view {
 };
 
 /* `auditor` NULL: there is no kernel, and readings fail with -EOPNOTSUPP. `device` must outlive it. */
-struct meter *meter_new(struct auditor *auditor, const char *device);
+struct meter *meter_new(sd_event *loop, struct auditor *auditor, const char *device);
 /* After auditor_free(). Takes NULL; returns NULL. */
 struct meter *meter_free(struct meter *m);
 
@@ -35,5 +41,7 @@ struct meter_stats {
 };
 struct meter_stats meter_stats(const struct meter *m);
 
+/* Returns the first multiple of METER_STEP that is longer than `time`. */
+nsec_t meter_whole_steps(nsec_t time);
 /* Per second from an earlier count to a later one; 0 if the later is of a new service. */
 double meter_rate(uint64_t before, uint64_t now, nsec_t interval);

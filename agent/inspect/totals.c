@@ -71,7 +71,7 @@ static nsec_t next_interval(const struct totals_teller *t)
 {
 	struct exchange_status s;
 
-	return INTERVAL + (facts_status(t->facts, &s) ? s.n_documents * INTERVAL_PER_DOCUMENT : 0);
+	return INTERVAL + meter_whole_steps(facts_status(t->facts, &s) ? s.n_documents * INTERVAL_PER_DOCUMENT : 0);
 }
 
 static int on_timer(sd_event_source *s, uint64_t usec, void *userdata)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * vipctl top: connections and rates per VIP, as they change; and vipctl dashboard. Rates are made by the
- * daemon of two readings of the kernel's counters, so who asks first waits a second for the other.
+ * daemon of two readings of the kernel's counters, so who asks first waits 2 s for the other.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -15,8 +15,9 @@
 #include "columns.h"
 #include "vipctl.h"
 
-/* The daemon reads the counters no more often. */
-#define READING_US 1100000
+/* The first answer has no rates. They are asked for this often, and this many times. */
+#define RETRY_US 550000
+#define RETRIES 8
 #define INTERVAL_DEFAULT 2
 /* Lines of the screen that are not VIPs: the summary, a blank, the heading. */
 #define LINES_AROUND 4
@@ -130,16 +131,17 @@ static int ask(const struct top *t, json_object **ret)
 	return r;
 }
 
-/* With rates: if nobody has asked lately, twice. */
+/* With rates: if nobody has asked lately, they come with the next reading. */
 static int ask_first(const struct top *t, json_object **ret)
 {
-	int r = ask(t, ret);
+	for (int i = 0;; i++) {
+		int r = ask(t, ret);
 
-	if (r || get(*ret, "error") || get_seconds(*ret, "interval") > 0)
-		return r;
-	json_object_put(*ret);
-	usleep(READING_US);
-	return ask(t, ret);
+		if (r || get(*ret, "error") || get_seconds(*ret, "interval") > 0 || i == RETRIES)
+			return r;
+		json_object_put(*ret);
+		usleep(RETRY_US);
+	}
 }
 
 static int run(const struct top *t)
