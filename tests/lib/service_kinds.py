@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Two hosts with a service of each kind: equal backends, a single one, a backup, client affinity and a primary."""
 import contextlib
+import re
 import signal
 
 from cluster import wait_until
@@ -13,6 +14,7 @@ PORT = {name: 7100 + i for i, name in enumerate(("equal", "only", "backup", "sti
 def changes(node):
     """Its events about nodes and the kernel. Standings and problems also change while the weights stay."""
     lines = node.vipctl("watch", "--once", "--since=0", json=False).stdout.splitlines()
+    lines = [re.sub(r"^[\d-]{10} ", "", line) for line in lines]  # They get a date at midnight.
     return [line for line in lines if line.split()[2] not in ("standing", "standing-ok", "problem", "problem-over")]
 
 

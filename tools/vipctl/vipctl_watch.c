@@ -29,6 +29,15 @@ struct watcher {
 
 /* --- a line ---------------------------------------------------------------- */
 
+static bool is_today(const struct tm *day)
+{
+	time_t now = time(NULL);
+	struct tm today;
+
+	return localtime_r(&now, &today) && today.tm_year == day->tm_year && today.tm_yday == day->tm_yday;
+}
+
+/* A time of another day has its date even without `dated`. */
 static void show_time(double t, bool dated)
 {
 	time_t s = (time_t)t;
@@ -36,7 +45,7 @@ static void show_time(double t, bool dated)
 	char text[32] = "?";
 
 	if (localtime_r(&s, &tm))
-		strftime(text, sizeof(text), dated ? "%Y-%m-%d %H:%M:%S" : "%H:%M:%S", &tm);
+		strftime(text, sizeof(text), dated || !is_today(&tm) ? "%F %T" : "%T", &tm);
 	printf("%s.%03d", text, (int)((t - (double)s) * 1000));
 }
 
