@@ -18,8 +18,8 @@ PORTS = 8080, 8081, 8082
 APPS = "/web", "/a/b", "/api", "/big"
 POOLS = "p1", "p2", "public", "edge"
 MASTER, MARATHON = "http://10.0.0.1:5050", "10.0.0.1:8090"
-ROUTES = ("status table tasks why why why why doctor events history vips prometheus nodes links top drains primaries "
-          "diff namespaces pools pool/vip renewal").split()
+ROUTES = ("status table tasks why why why why doctor events history timeline vips prometheus nodes links top drains "
+          "primaries diff namespaces pools pool/vip renewal").split()
 COMMANDS = "status vips backends tasks watch events dashboard namespaces diff doctor members primary links graph expose"
 
 

@@ -9,6 +9,9 @@ from port import get
 
 VIP = "1.2.3.4:5000"
 N = 40
+DUAL_STACK = """import socket
+s = socket.create_server(("::", 8080), family=socket.AF_INET6, dualstack_ipv6=True)
+while True: s.accept()[0].close()"""
 
 
 def row(node, path="/v1/top?backends=10"):
@@ -67,8 +70,39 @@ def test_rates_and_connections(cluster):
         assert r["active"] >= 3 and (r["connection_rate"] or 0) > 1 and r["bytes_out_rate"] > 100, json.dumps(r)
         return True
     wait_until(busy, "connections and rates are seen", interval=0.5)
+    filtered = node.api("/v1/top?filter=nothing")
+    assert filtered["totals"]["active"] == 0 and filtered["totals_all"]["active"] >= 3
     load.stop()
     wait_until(lambda: row(node)["connection_rate"] == 0, "the rate is 0 again", interval=0.5)
+
+
+def test_readings_keep_step_with_the_kernel(cluster):
+    """IPVS updates its counters every 2 s. So a rate over 1 or 3 s is wrong, by a third or more."""
+    node = cluster.master
+    cluster.start_vipds([node])
+    wait_until(lambda: abs(node.api("/v1/top")["interval"] - 2) < 0.2, "two readings are 2 s apart", interval=0.1)
+
+
+def test_both_families_of_a_name_add_up(own_cluster):
+    node = own_cluster.master
+    (node.dir / "web.conf").write_text("[web]\nvip = web:80\nport = 8080\n")
+    node.spawn("web", ["/usr/bin/python3", "-c", DUAL_STACK])
+    node.start_vipd(masters=None, poll_interval=None, services_dir=node.dir, offers_dir="")
+
+    def both_work():
+        vips = node.api("/v1/top")["vips"]
+        assert [v["working"] for v in vips] == [1, 1], vips
+        return vips
+    for vip, n in zip(wait_until(both_work, "the name has two VIPs"), (3, 4)):
+        node.run(["/usr/bin/python3", "-c",
+                  f"import socket\nfor _ in range({n}): socket.create_connection(({vip['address']!r}, 80), 5).recv(1)"])
+
+    def added_up():
+        [vip] = node.api("/v1/top?once=1&backends=5")["vips"]
+        assert [x.get("connections") for x in (vip, *vip["backends"])] == [7, 7], vip
+        return True
+    wait_until(added_up, "the name and its backend have the connections of both", interval=0.5)
+    assert sorted(v["connections"] for v in node.api("/v1/top")["vips"]) == [3, 4]
 
 
 def test_many_vips_have_few_metrics(cluster):
@@ -96,6 +130,9 @@ def test_every_node_knows_the_whole_clusters_traffic(cluster):
         assert t and t["nodes"] == 3 and 25 < t["connection_rate"] < 50 and t["bytes_out_rate"] > 1000, t
         return True
     wait_until(lambda: told(cluster.master), "a node without traffic knows that of both others", 60, 1)
+    wait_until(lambda: told(cluster.nodes[0]), "so does a node with traffic", 60, 1)
+    others = cluster.nodes[0].api("/v1/links")["traffic"]["others"]
+    assert others["nodes"] == 2 and 5 < others["connection_rate"] < 30, others
     for load in loads:
         load.stop()
     wait_until(lambda: cluster.master.api("/v1/links")["traffic"]["connection_rate"] == 0, "it ends", 60, 1)

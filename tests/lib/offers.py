@@ -53,7 +53,7 @@ ROUTES = ["/", "/metrics", "/v1/status", "/v1/table", "/v1/table?fresh=1", "/v1/
           "/v1/drains", "/v1/diff", "/v1/namespaces", "/v1/pools", "/v1/prometheus",
           "/v1/why?q=primary.vip.internal", "/v1/renewal?host=renewed.example.com",
           "/v1/prometheus?vip=plain.vip.internal:80&once=1", "/v1/primaries",
-          "/v1/primaries?q=primary.vip.internal"]
+          "/v1/primaries?q=primary.vip.internal", "/v1/timeline", "/v1/top?once=1"]
 COMMANDS = ["status", "vips", "vip web.marathon", "backends", "backends 10.0.0.11", "tasks",
             "watch --once --last=1000", "events", "top --once", "dashboard", "why web.marathon", "why bad",
             "members", "links", "graph", "namespaces", "diff", "pool list", "pool show lb", "pool status lb",

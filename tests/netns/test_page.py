@@ -87,7 +87,7 @@ def check_content(b):
     assert "redis.marathon:6379" in text and "9.9.9.9:80" in text and "nothing is forwarded" in text
     # Where there are counters it says whose they are.
     text = b.run("""(() => { view.top.error = null;
-        view.top.totals = {active: 7, connection_rate: 5, bytes_in_rate: 1000, bytes_out_rate: 2000};
+        view.top.totals_all = {active: 7, connection_rate: 5, bytes_in_rate: 1000, bytes_out_rate: 2000};
         render(); return document.body.innerText; })()""")
     assert "Connections from this node\n5 new/s\n7 established" in text and "traffic of this node" in text
     b.wait("view.top.error !== null")
@@ -160,8 +160,8 @@ def check_updates(overlay, b):
 def check_gone(overlay, b, results):
     overlay.nodes[0].stop(signal.SIGKILL)
     b.wait("document.body.classList.contains('stale')")
-    assert "does not answer since" in b.run("document.getElementById('state').innerText")
-    assert summary(b) == "PROBLEM: vipd does not answer" and b.run("document.title").startswith("✕")
+    assert "no answer since" in b.run("document.getElementById('state').innerText")
+    assert summary(b) == "OFFLINE: this page cannot reach vipd" and b.run("document.title").startswith("✕")
     assert b.run(f"{ROW}.length") == 11, "what it said last is still there, faded"
     b.screenshot(results / "page-gone.png")
     overlay.nodes[0].start()
@@ -278,8 +278,10 @@ def test_page_without_mesos_speaks_of_services(overlay, tmp_path):
     with Browser(tmp_path, node.netns) as b:
         b.open("http://127.0.0.1:62080/")
         b.wait("document.body?.innerText.includes('No host offers a service.')")
+        b.wait("document.getElementById('verdict').innerText == 'OK There are no VIPs yet.'")
         services.write(node, REDIS)
         b.wait(f"{ROW}.length == 1")
+        b.wait("document.getElementById('verdict').innerText == 'OK The VIP works on this node.'")
         b.run(f"{ROW}[0].click()")
         b.wait(f"document.body.textContent.includes('redis@{node.address}')")
         assert not b.run(r"/\b(task|label|document|mesos|master|framework|marathon)/i.test(document.body.innerText)")

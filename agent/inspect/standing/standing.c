@@ -267,6 +267,13 @@ struct standing *standing_new(const struct why_input *in, const struct vip *vip)
 	return s;
 }
 
+bool standing_is_worse(const struct standing *a, const struct standing *b)
+{
+	if (a->coarse != b->coarse)
+		return a->coarse > b->coarse;
+	return a->verdict > b->verdict;
+}
+
 /* ---- the culprits ---- */
 
 /* Adds the host of backend `i`, unless the backend runs on another machine than the node that offers it. */

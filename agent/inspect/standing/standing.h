@@ -97,6 +97,8 @@ struct standing {
 /* Computes a VIP's standing. `in` and `vip` must outlive the result. Texts are made only on
  * demand, so this is fast enough for all VIPs of a large table. */
 struct standing *standing_new(const struct why_input *in, const struct vip *vip);
+/* Of a name's IPv4 and IPv6 VIP, the worse one stands for both. */
+bool standing_is_worse(const struct standing *a, const struct standing *b);
 /* Computes the standing for outside clients. They reach the backends through a pool's HAProxy, so this node's kernel
  * does not count. */
 struct standing *standing_new_for_pool(const struct why_input *in, const struct vip *service);

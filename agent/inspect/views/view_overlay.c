@@ -302,24 +302,33 @@ static json_object *gossip_view(const struct gossip_stats *g)
 	return o;
 }
 
+static json_object *totals_view(const struct totals *sum)
+{
+	json_object *o = json_object_new_object();
+
+	put_int(o, "nodes", sum->n_nodes);
+	put_seconds(o, "connection_rate", sum->connections);
+	put_seconds(o, "bytes_in_rate", sum->bytes_in);
+	put_seconds(o, "bytes_out_rate", sum->bytes_out);
+	return o;
+}
+
 /* Of all nodes that are up; null: none has told any. */
 static json_object *traffic_view(const struct daemon *d, const struct overlay_snapshot *s)
 {
 	const struct liveness *l = cluster_liveness(d->cluster);
-	struct totals sum = {0};
+	struct totals others = {0}, all;
 	json_object *o;
 
-	totals_add(&sum, d->facts, s->id);
 	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
 		if (n->id != s->id && n->status == GOSSIP_STATUS_UP)
-			totals_add(&sum, d->facts, n->id);
-	if (!sum.n_nodes)
+			totals_add(&others, d->facts, n->id);
+	all = others;
+	totals_add(&all, d->facts, s->id);
+	if (!all.n_nodes)
 		return NULL;
-	o = json_object_new_object();
-	put_int(o, "nodes", sum.n_nodes);
-	put_seconds(o, "connection_rate", sum.connections);
-	put_seconds(o, "bytes_in_rate", sum.bytes_in);
-	put_seconds(o, "bytes_out_rate", sum.bytes_out);
+	o = totals_view(&all);
+	json_object_object_add(o, "others", totals_view(&others));
 	return o;
 }
 

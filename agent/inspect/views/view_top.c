@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * GET /v1/top: the VIPs with the most traffic. A table may be large and is looked at every other
- * second, so only what is shown is sorted and made into JSON: the rest costs a merge of three sorted lists.
+ * second, so only what is shown is sorted and made into JSON: the rest costs a search in two sorted lists.
  */
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "agent/base/array.h"
 #include "agent/inspect/put.h"
+#include "agent/inspect/twins.h"
+#include "agent/inspect/views/top_filter.h"
 #include "agent/inspect/views/view.h"
-#include "agent/inspect/why/query.h"
 #include "agent/table/destination.h"
 
 #define SHOWN_DEFAULT 100
@@ -18,9 +20,17 @@
 /* Backends that are marked: as many as a line has room for. */
 #define MARKS_MAX 64
 
-struct row {
+/* A VIP with the last two readings of its counters. */
+struct vip_counters {
 	const struct vip *vip;
 	const struct service_traffic *now, *before; /* NULL: not known */
+};
+
+struct row {
+	const struct vip *vip;
+	/* The first is of `vip`. With ?once=1 the second is of its IPv6 twin, if it has one. */
+	struct vip_counters families[2];
+	size_t n_families;
 	uint64_t n_active;
 	double rate, bytes_rate; /* connections and bytes a second; -1: not known */
 	enum verdict verdict;    /* only where the order asks for it */
@@ -31,8 +41,8 @@ typedef int (*row_order_t)(const void *a, const void *b);
 struct top_request {
 	struct daemon *daemon;
 	uint64_t offset, limit, n_backends;
-	bool filtered;
-	struct query query; /* if so: of the VIPs that it means, or partly means */
+	bool once;
+	struct top_filter filter;
 	row_order_t order;
 	uint64_t backends_left; /* of all VIPs together */
 };
@@ -101,36 +111,65 @@ static const struct {
 } orders[] = {{"verdict", by_verdict}, {"rate", by_rate}, {"active", by_active},
 	{"bytes", by_bytes}, {"name", by_name}};
 
-static struct row make_row(const struct vip *vip, const struct service_traffic *now,
-	const struct service_traffic *before, nsec_t interval)
-{
-	struct row row = {
-		.vip = vip,
-		.now = now,
-		.before = before,
-		.rate = -1,
-		.bytes_rate = -1,
-	};
+/* What some services or destinations have counted together. */
+struct flow {
+	bool is_counted, has_rates;
+	uint64_t n_active, n_inactive;
+	struct traffic total;
+	double rate, in_rate, out_rate;
+};
 
-	for (size_t i = 0; now && i < now->n_destinations; i++)
-		row.n_active += now->destinations[i].n_active;
-	if (!now || !before)
-		return row;
-	row.rate = meter_rate(before->total.connections, now->total.connections, interval);
-	row.bytes_rate = meter_rate(before->total.bytes_in + before->total.bytes_out,
-		now->total.bytes_in + now->total.bytes_out, interval);
-	return row;
+/* `before` NULL: rates are not known. */
+static void add_traffic(
+	struct flow *f, const struct traffic *now, const struct traffic *before, nsec_t interval)
+{
+	f->is_counted = true;
+	f->total.connections += now->connections;
+	f->total.packets_in += now->packets_in;
+	f->total.packets_out += now->packets_out;
+	f->total.bytes_in += now->bytes_in;
+	f->total.bytes_out += now->bytes_out;
+	if (!before)
+		return;
+	f->has_rates = true;
+	f->rate += meter_rate(before->connections, now->connections, interval);
+	f->in_rate += meter_rate(before->bytes_in, now->bytes_in, interval);
+	f->out_rate += meter_rate(before->bytes_out, now->bytes_out, interval);
 }
 
-/* The service of this key in a sorted table, looked for from *k on, which moves on; NULL: none. */
-static const struct service_traffic *next_service(
-	const struct traffic_table *t, size_t *k, const struct service_key *key)
+static void add_row(struct flow *f, const struct row *row, nsec_t interval)
 {
-	while (t && *k < t->n_services && service_key_cmp(&t->services[*k].key, key) < 0)
-		++*k;
-	return t && *k < t->n_services && service_key_equal(&t->services[*k].key, key)
-		       ? &t->services[*k]
-		       : NULL;
+	for (const struct vip_counters *c = row->families; c < row->families + row->n_families; c++) {
+		if (!c->now)
+			continue;
+		for (size_t i = 0; i < c->now->n_destinations; i++) {
+			f->n_active += c->now->destinations[i].n_active;
+			f->n_inactive += c->now->destinations[i].n_inactive;
+		}
+		add_traffic(f, &c->now->total, c->before ? &c->before->total : NULL, interval);
+	}
+}
+
+static const struct service_traffic *find_service(const struct traffic_table *t, const struct vip *vip)
+{
+	return t ? array_find(t->services, t->n_services, sizeof(*t->services), &vip->key, array_cmp_service) : NULL;
+}
+
+/* `six` may be NULL. */
+static struct row make_row(const struct vip *vip, const struct vip *six, const struct meter_view *m)
+{
+	struct row row = {.vip = vip, .families = {{vip}, {six}}, .n_families = six ? 2 : 1};
+	struct flow f = {0};
+
+	for (struct vip_counters *c = row.families; c < row.families + row.n_families; c++) {
+		c->now = find_service(m->now, c->vip);
+		c->before = find_service(m->before, c->vip);
+	}
+	add_row(&f, &row, m->interval);
+	row.n_active = f.n_active;
+	row.rate = f.has_rates ? f.rate : -1;
+	row.bytes_rate = f.has_rates ? f.in_rate + f.out_rate : -1;
+	return row;
 }
 
 /* The first rows in some order, of any number: a heap with the last of them at its root. */
@@ -180,45 +219,34 @@ static void choose(struct chosen *c, const struct row *row)
 	}
 }
 
-/* Of all rows that the filter lets through, shown or not. */
 struct sums {
-	size_t n;
-	uint64_t n_active;
-	double rate, in_rate, out_rate;
+	size_t n_all, n_meant;
+	struct flow all, meant; /* `meant` is of the rows that the filter lets through, shown or not. */
 };
-
-static void add_to_sums(struct sums *s, const struct row *row, nsec_t interval)
-{
-	s->n++;
-	s->n_active += row->n_active;
-	if (!row->now || !row->before)
-		return;
-	s->rate += row->rate;
-	s->in_rate += meter_rate(row->before->total.bytes_in, row->now->total.bytes_in, interval);
-	s->out_rate +=
-		meter_rate(row->before->total.bytes_out, row->now->total.bytes_out, interval);
-}
 
 /* Fills in `c`, in order, and the sums. */
 static void choose_rows(const struct top_request *r, const struct meter_view *m, struct chosen *c,
 	struct sums *sums)
 {
 	const struct vip_table *t = r->daemon->intake.table;
-	size_t at_now = 0, at_before = 0;
+	const struct families *families = r->once ? &r->daemon->forwarding.families : NULL;
+	const struct survey *survey = r->daemon->survey;
 
 	for (size_t i = 0; t && i < t->n_vips; i++) {
-		const struct vip *vip = &t->vips[i];
-		const struct service_traffic *now = next_service(m->now, &at_now, &vip->key);
-		const struct service_traffic *before =
-			next_service(m->before, &at_before, &vip->key);
+		const struct vip *vip = &t->vips[i], *twin = families_twin(families, vip);
 		struct row row;
 
-		if (r->filtered && query_fit(&r->query, vip) == QUERY_NO)
+		if (twin && twin->key.address.family == AF_INET)
 			continue;
-		row = make_row(vip, now, before, m->interval);
+		row = make_row(vip, twin, m);
+		sums->n_all++;
+		add_row(&sums->all, &row, m->interval);
+		if (!top_filter_has(&r->filter, vip) && !(twin && top_filter_has(&r->filter, twin)))
+			continue;
 		if (r->order == by_verdict)
-			row.verdict = survey_verdict(r->daemon->survey, vip);
-		add_to_sums(sums, &row, m->interval);
+			row.verdict = MAX(survey_verdict(survey, vip), survey_verdict(survey, twin ?: vip));
+		sums->n_meant++;
+		add_row(&sums->meant, &row, m->interval);
 		choose(c, &row);
 	}
 	if (c->n)
@@ -235,108 +263,120 @@ static void put_rate(json_object *o, const char *key, double rate)
 		put_seconds(o, key, rate);
 }
 
-/* `before` NULL: rates are not known. */
-static void put_traffic(json_object *o, const struct traffic *now, const struct traffic *before,
-	const struct meter_view *m)
+static void put_rates(json_object *o, const struct flow *f, bool are_known)
 {
-	put_int(o, "connections", now->connections);
-	put_int(o, "packets_in", now->packets_in);
-	put_int(o, "packets_out", now->packets_out);
-	put_int(o, "bytes_in", now->bytes_in);
-	put_int(o, "bytes_out", now->bytes_out);
-	put_rate(o, "connection_rate",
-		before ? meter_rate(before->connections, now->connections, m->interval) : -1);
-	put_rate(o, "bytes_in_rate",
-		before ? meter_rate(before->bytes_in, now->bytes_in, m->interval) : -1);
-	put_rate(o, "bytes_out_rate",
-		before ? meter_rate(before->bytes_out, now->bytes_out, m->interval) : -1);
+	put_rate(o, "connection_rate", are_known ? f->rate : -1);
+	put_rate(o, "bytes_in_rate", are_known ? f->in_rate : -1);
+	put_rate(o, "bytes_out_rate", are_known ? f->out_rate : -1);
 }
 
-static json_object *backend_row(const struct row *row, struct standing *s, size_t i,
-	const struct service *svc, const struct meter_view *m)
+static void put_flow(json_object *o, const struct flow *f)
 {
-	json_object *o = view_backend(s, i, svc, false);
-	const struct service_key to = destination_at(s->in->node, &row->vip->backends[i]);
-	const struct destination_traffic *now =
-		service_traffic_find(row->now, &to.address, to.port);
+	if (!f->is_counted)
+		return;
+	put_int(o, "active", f->n_active);
+	put_int(o, "inactive", f->n_inactive);
+	put_int(o, "connections", f->total.connections);
+	put_int(o, "packets_in", f->total.packets_in);
+	put_int(o, "packets_out", f->total.packets_out);
+	put_int(o, "bytes_in", f->total.bytes_in);
+	put_int(o, "bytes_out", f->total.bytes_out);
+	put_rates(o, f, f->has_rates);
+}
+
+static void add_backend(struct flow *f, const struct node *node, const struct vip_counters *c, size_t i, nsec_t interval)
+{
+	const struct service_key to = destination_at(node, &c->vip->backends[i]);
+	const struct destination_traffic *now = service_traffic_find(c->now, &to.address, to.port);
 	const struct destination_traffic *before =
-		service_traffic_find(row->before, &to.address, to.port);
+		service_traffic_find(c->before, &to.address, to.port);
 
 	if (!now)
-		return o;
-	put_int(o, "active", now->n_active);
-	put_int(o, "inactive", now->n_inactive);
-	put_traffic(o, &now->total, before ? &before->total : NULL, m);
-	return o;
+		return;
+	f->n_active += now->n_active;
+	f->n_inactive += now->n_inactive;
+	add_traffic(f, &now->total, before ? &before->total : NULL, interval);
 }
 
+/* The backends of the VIP of `s`, each with its traffic in all of the row's families. */
 static json_object *backend_rows(
 	struct top_request *r, const struct row *row, struct standing *s, const struct meter_view *m)
 {
 	const struct service *svc =
-		kernel_state_find(reconcile_have(r->daemon->forwarding.reconcile), &row->vip->key);
+		kernel_state_find(reconcile_have(r->daemon->forwarding.reconcile), &s->vip->key);
+	const bool is_second = s->vip != row->vip;
+	const struct vip_counters *own = &row->families[is_second], *twin = &row->families[!is_second];
+	AUTO_FREE size_t *match = twin->vip ? twins_match(s->vip, twin->vip) : NULL;
 	json_object *list = json_object_new_array();
 
-	for (size_t i = 0; i < row->vip->n_backends && i < r->n_backends && r->backends_left;
-		i++, r->backends_left--)
-		json_object_array_add(list, backend_row(row, s, i, svc, m));
+	for (size_t i = 0; i < s->vip->n_backends && i < r->n_backends && r->backends_left;
+		i++, r->backends_left--) {
+		json_object *o = view_backend(s, i, svc, false);
+		struct flow f = {0};
+
+		add_backend(&f, s->in->node, own, i, m->interval);
+		if (match && match[i] != TWINS_NONE)
+			add_backend(&f, s->in->node, twin, match[i], m->interval);
+		put_flow(o, &f);
+		json_object_array_add(list, o);
+	}
 	return list;
 }
 
 /* A character per backend: + takes connections, 0 has weight 0, - is not in the kernel. */
-static void put_marks(json_object *o, const struct top_request *r, const struct row *row)
+static void put_marks(json_object *o, const struct top_request *r, const struct vip *vip)
 {
 	const struct service *svc =
-		kernel_state_find(reconcile_have(r->daemon->forwarding.reconcile), &row->vip->key);
-	size_t n = row->vip->n_backends < MARKS_MAX ? row->vip->n_backends : MARKS_MAX;
+		kernel_state_find(reconcile_have(r->daemon->forwarding.reconcile), &vip->key);
+	size_t n = vip->n_backends < MARKS_MAX ? vip->n_backends : MARKS_MAX;
 	char marks[MARKS_MAX + 1] = "";
 
 	for (size_t i = 0; i < n; i++) {
 		const struct destination *dest =
-			destination_in(svc, &r->daemon->node, &row->vip->backends[i]);
+			destination_in(svc, &r->daemon->node, &vip->backends[i]);
 
 		marks[i] = !dest ? '-' : dest->weight ? '+' : '0';
 	}
 	put_string(o, "marks", marks);
 }
 
+/* Of twins it shows the one whose verdict the status counts, with the traffic of both. */
 static json_object *vip_row(
 	struct top_request *r, const struct row *row, const struct meter_view *m)
 {
 	json_object *o = json_object_new_object();
 	AUTO_FREE char *text = view_vip_text(row->vip);
 	const struct why_input in = view_node(r->daemon, NULL);
-	AUTO_STANDING struct standing *s = standing_new(&in, row->vip);
-	uint64_t n_inactive = 0;
+	const struct vip *six = row->families[1].vip;
+	AUTO_STANDING struct standing *first = standing_new(&in, row->vip);
+	AUTO_STANDING struct standing *second = six ? standing_new(&in, six) : NULL;
+	struct standing *s = second && standing_is_worse(second, first) ? second : first;
+	const struct vip *vip = s->vip;
+	struct flow f = {0};
 
 	put_string(o, "vip", text);
-	put_string(o, "name", row->vip->name);
-	put_protocol(o, "protocol", row->vip->key.protocol);
-	put_address(o, "address", &row->vip->key.address);
-	put_int(o, "port", row->vip->key.port);
+	put_string(o, "name", vip->name);
+	put_protocol(o, "protocol", vip->key.protocol);
+	put_address(o, "address", &vip->key.address);
+	if (six)
+		put_address(o, "other_address", &(s == first ? six : row->vip)->key.address);
+	put_int(o, "port", vip->key.port);
 	view_put_verdict(o, s);
-	put_int(o, "n_backends", row->vip->n_backends);
-	put_marks(o, r, row);
-	if (row->now) {
-		for (size_t i = 0; i < row->now->n_destinations; i++)
-			n_inactive += row->now->destinations[i].n_inactive;
-		put_int(o, "active", row->n_active);
-		put_int(o, "inactive", n_inactive);
-		put_traffic(o, &row->now->total, row->before ? &row->before->total : NULL, m);
-	}
+	put_int(o, "n_backends", vip->n_backends);
+	put_marks(o, r, vip);
+	add_row(&f, row, m->interval);
+	put_flow(o, &f);
 	if (r->n_backends)
 		json_object_object_add(o, "backends", backend_rows(r, row, s, m));
 	return o;
 }
 
-static json_object *totals(const struct sums *s, const struct meter_view *m)
+static json_object *totals(const struct flow *f, const struct meter_view *m)
 {
 	json_object *o = json_object_new_object();
 
-	put_int(o, "active", s->n_active);
-	put_rate(o, "connection_rate", m->before ? s->rate : -1);
-	put_rate(o, "bytes_in_rate", m->before ? s->in_rate : -1);
-	put_rate(o, "bytes_out_rate", m->before ? s->out_rate : -1);
+	put_int(o, "active", f->n_active);
+	put_rates(o, f, m->before);
 	return o;
 }
 
@@ -365,10 +405,12 @@ static char *top_text(struct top_request *r, const struct meter_view *m)
 		put_duration(o, "interval", m->interval);
 	else
 		put_seconds(o, "interval", -1);
-	put_int(o, "vips_all", n_vips);
-	put_int(o, "vips_meant", sums.n);
-	if (m->now)
-		json_object_object_add(o, "totals", totals(&sums, m));
+	put_int(o, "vips_all", sums.n_all);
+	put_int(o, "vips_meant", sums.n_meant);
+	if (m->now) {
+		json_object_object_add(o, "totals", totals(&sums.meant, m));
+		json_object_object_add(o, "totals_all", totals(&sums.all, m));
+	}
 	for (size_t i = offset; i < c.n; i++)
 		json_object_array_add(list, vip_row(r, &c.rows[i], m));
 	json_object_object_add(o, "vips", list);
@@ -386,10 +428,9 @@ static row_order_t find_order(const char *name)
 
 void view_top(struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
-	const char *filter = control_argument(request, "filter");
 	struct top_request r = {
 		.daemon = d,
-		.filtered = filter && *filter,
+		.once = !str_equal(str_or(control_argument(request, "once"), "0"), "0"),
 		.order = find_order(str_or(control_argument(request, "sort"), "rate")),
 		.backends_left = BACKENDS_MAX,
 	};
@@ -404,12 +445,14 @@ void view_top(struct daemon *d, const struct control_request *request, struct co
 				  "backends are numbers");
 		return;
 	}
-	if (r.filtered)
-		query_parse(filter, &r.query);
 	if (r.limit > SHOWN_MAX)
 		r.limit = SHOWN_MAX;
-	if (!meter_look(d->meter, &m))
+	if (!meter_look(d->meter, &m)) {
 		view_wait_for_meter(d, request, reply);
-	else if (r.order != by_verdict || survey_get(d->survey, request, reply))
+	} else if (r.order != by_verdict || survey_get(d->survey, request, reply)) {
+		top_filter_init(&r.filter, str_or(control_argument(request, "filter"), ""),
+			d->intake.table, cluster_liveness(d->cluster), &d->node);
 		reply->body = top_text(&r, &m);
+		top_filter_done(&r.filter);
+	}
 }

@@ -10,6 +10,7 @@
  *   GET  /v1/doctor  what vipctl doctor cannot see for itself: the configuration in force, sysctls
  *   GET  /v1/events  what happened here (watch.h)
  *   GET  /v1/history the same, also from before the last restart (journal.h)
+ *   GET  /v1/timeline  the last of these that are no details
  *   GET  /v1/vips    the VIPs in the shape of dcos-net
  *   GET  /v1/prometheus  the backends, for Prometheus' service discovery; ?vip=NAME: those of one VIP;
  *                        ?once=1: one address of a backend that has IPv4 and IPv6
@@ -17,7 +18,7 @@
  *   POST /v1/forget  ?q=NODE: all nodes forget a host that is gone (view_forget.c)
  *   GET  /v1/gone    ?q=NAME: whether that name has gone; POST dismisses it (view_gone.c)
  *   GET  /v1/links   this node's own links, and the overlay's counters
- *   GET  /v1/top     the VIPs with the most traffic: ?offset=N&limit=N&backends=N&filter=TEXT&sort=ORDER
+ *   GET  /v1/top     the VIPs with the most traffic: ?offset=N&limit=N&backends=N&filter=TEXT&sort=ORDER&once=1
  *   GET  /v1/clients the hosts and sites that use a VIP (view_clients.c)
  *   GET  /metrics    for Prometheus
  *   GET  /v1/drains  what operators have drained
@@ -71,6 +72,13 @@ static void view_history(
 	watch_view_history(d->watch, reply);
 }
 
+static void view_timeline(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply)
+{
+	watch_view_timeline(d->watch, reply);
+	reply->etag = view_etag(reply->body);
+}
+
 static void view_page(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
@@ -93,6 +101,7 @@ static const struct view {
 	{"GET", "/v1/doctor", view_doctor, true},
 	{"GET", "/v1/events", view_events},
 	{"GET", "/v1/history", view_history, true},
+	{"GET", "/v1/timeline", view_timeline},
 	{"GET", "/v1/vips", view_vips},
 	{"GET", "/v1/prometheus", view_prometheus},
 	{"GET", "/v1/nodes", view_nodes},
