@@ -8,7 +8,7 @@ from browser import Browser
 from cluster import HELLOWORLD, Cluster, wait_until
 from databases import Postgres, Writer
 
-WIDTH, HEIGHT = 1320, 630
+WIDTH, HEIGHT = 1320, 590
 ROWS = "[...document.querySelectorAll('#vips > tbody > tr.vip')]"
 
 
@@ -32,7 +32,7 @@ def address_of(host: Any, vip: str, n_backends: int) -> str:
 
 
 def start(cluster: Hosts) -> Any:
-    """Returns the host whose clients make the traffic."""
+    """Returns the host whose clients make most of the traffic."""
     hosts = [cluster.master] + cluster.nodes
     one, two, three = hosts
     postgres, key = Postgres(), cluster.new_key()
@@ -49,6 +49,7 @@ def start(cluster: Hosts) -> Any:
     for host in two, three:
         keep(host, "db:5432", "--primary", "--check=postgres")
     one.load(address_of(one, "web", 3), connections=0, new=40, duration=300)
+    two.load(address_of(two, "web", 3), connections=0, new=15, duration=300)
     Writer(one, postgres, address_of(one, "db", 2))
     return one
 
@@ -59,7 +60,7 @@ def photograph(host: Any, path: str) -> None:
         browser.open("http://127.0.0.1:62080/")
         browser.wait(f"{ROWS}.length == 2", 120)
         browser.run(f"{ROWS}.find(row => row.innerText.includes('db.')).click()")
-        time.sleep(15)  # the kernel's rates are averages over some seconds
+        time.sleep(25)  # the nodes tell each other their rates every 12 s
         browser.wait("document.getElementById('summary').innerText.startsWith('OK')"
                      " && document.querySelector('tr.detail').innerText.includes('standby')", 60)
         browser.screenshot(path)
