@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0-or-later
 """How many connections each backend gets, and how long clients wait: with this tree, the last release, and HAProxy's
-leastconn. The three run at the same time, each with backends of its own, and get the same requests.
+leastconn; twelve hosts have IPVS's plain wlc in place of the last release. The three run at the same time, each with
+backends of its own, and get the same requests.
 
     bench_balance.py [PART]...      as root; the parts are unequal, healthy, twelve, sites, restarts,
                                     cost and site-cost
@@ -11,7 +12,9 @@ import collections
 import concurrent.futures
 import json
 import os
+import random
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -27,24 +30,27 @@ from namespace import inside
 from public import ask_haproxy
 from sites import Sites
 
-HAPROXY = "leastconn"
+HAPROXY, PLAIN = "leastconn", "plain wlc"
 CONTENDERS = THIS, LAST, HAPROXY
 QUEUE_LOAD = BUILD / "tests/bench/queue-load"
 SEED = int(os.environ.get("VIPD_SEED") or 1)
 VIP, EVENTS = "10.200.0.1", "text/event-stream"
 
 # `idle` connections stay open to it. `later` is its weight from the measurement on; with weight 0 it is not offered.
-Backend = collections.namedtuple("Backend", "ms workers weight status idle later", defaults=[1000, 1, 200, 0, None])
+# `slow_ms` replaces `ms` after HEALTHY_S, since vipd holds back only a backend that has become slower.
+Backend = collections.namedtuple("Backend", "ms workers weight status idle later slow_ms",
+                                 defaults=[1000, 1, 200, 0, None, None])
+HEALTHY_S = 60
 # With `window`, the row also shows the last backend's share in the first so many seconds, and its greatest in any.
 # `idle_type` is the media type that the idle connections ask for.
 Row = collections.namedtuple("Row", "name rate backends window idle_type", defaults=[None, "*/*"])
 FAILS = Backend(0, status=500)
 ROWS = {
     "twelve": [
-        Row("one is ten times slower", 12, [Backend(100, 2)] * 2 + [Backend(1000, 2)]),
+        Row("one turns ten times slower", 12, [Backend(100, 2)] * 2 + [Backend(100, 2, slow_ms=1000)]),
         Row("equal, at two thirds of their capacity", 12, [Backend(333, 2)] * 3)],
     "unequal": [
-        Row("one is ten times slower", 50, [Backend(25, 2)] * 2 + [Backend(250, 2)]),
+        Row("one turns ten times slower", 50, [Backend(25, 2)] * 2 + [Backend(25, 2, slow_ms=250)]),
         Row("one answers 500 at once", 20, [Backend(200)] * 2 + [FAILS]),
         Row("two answer 500 at once", 30, [Backend(400)] + [FAILS] * 2),
         Row("a canary rises from 1 to 10 %", 20, [Backend(20, weight=45)] * 2 + [Backend(20, later=10)], 5)],
@@ -83,14 +89,33 @@ class Service:
         self.file = self.server.dir / folder / f"{number}.conf"
         self.client, self.target = hosts.nodes[0], (VIP, self.port)
         self.more_clients = []
-        for i, b in enumerate(row.backends):
-            self.server.spawn(f"backend-{self.port + i}", [
-                QUEUE_LOAD, "serve", f"{self.server.address}:{self.port + i}", i, b.ms, b.workers, b.status])
+        self.backends = [self.server.spawn(f"backend-{self.port + i}", [
+            QUEUE_LOAD, "serve", f"{self.server.address}:{self.port + i}", i, b.ms, b.workers, b.status,
+            b.slow_ms or b.ms]) for i, b in enumerate(row.backends)]
+        if hosts.contender == PLAIN:
+            self.program_plain()
+            return
         if not hosts.vipd:
             self.target = self.client.address, self.port
             self.control = start_haproxy(self.client, self.name, f" bind :{self.port}\n balance leastconn\n" + "".join(
                 f" server {i} {self.server.address}:{self.port + i}\n" for i in range(len(row.backends))))
         self.set_weights([b.weight for b in row.backends])
+
+    def program_plain(self):
+        """Each client host has the backends in an order of its own, as with vipd. That order decides ties."""
+        service, lots = f"-t {VIP}:{self.port}", random.Random(SEED)
+        lines = [f"-a {service} -r {self.server.address}:{self.port + i} -m -w {b.weight}\n"
+                 for i, b in enumerate(self.row.backends)]
+        for node in self.hosts.nodes:
+            if node is not self.server:
+                lots.shuffle(lines)
+                node.run(f"ip route replace local {VIP} dev lo src {node.address} && ipvsadm -R",
+                         input=f"-A {service} -s wlc\n" + "".join(lines))
+
+    def turn_slow(self):
+        for process, b in zip(self.backends, self.row.backends):
+            if b.slow_ms:
+                process.send(signal.SIGUSR1)
 
     def set_weights(self, weights):
         if not self.hosts.vipd:
@@ -184,7 +209,10 @@ def compare(rows, start, warm_up, cool_down, n_clients=1, contenders=CONTENDERS)
         every = [service for own in services.values() for service in own]
         for service in every:
             service.start_load()
-        time.sleep(warm_up)
+        time.sleep(min(warm_up, HEALTHY_S))
+        for service in every:
+            service.turn_slow()
+        time.sleep(max(0, warm_up - HEALTHY_S))
         begin = time.monotonic()
         for service in every:
             if any(b.later for b in service.row.backends):
@@ -255,7 +283,8 @@ def measure_cost():
             used = sides.values() if state != "idle" else ()
             for many in sides.values():
                 (many.server.dir / "services/all.conf").write_text(many.services(weight))
-            use(used, 60 if state == slow else 10, asks=state == slow)
+            # The minute in use, with connections that end at once, is the healthy time before the slow one.
+            use(used, HEALTHY_S if state in ("in use", slow) else 10, asks=state == slow)
             before, began = {name: many.counts() for name, many in sides.items()}, time.monotonic()
             use(used, 30, asks=state == slow)
             took = time.monotonic() - began
@@ -316,8 +345,8 @@ def measure_site_cost():
 PARTS = {
     # IPVS counts a connection for 120 s.
     "unequal": lambda: compare(ROWS["unequal"], start_vips, 135, 5),
-    # A guest is too slow for a second cluster of this size.
-    "twelve": lambda: compare(ROWS["twelve"], start_vips, 60, 5, n_clients=12, contenders=(THIS, HAPROXY)),
+    # A guest is too slow for a second cluster with so many vipds.
+    "twelve": lambda: compare(ROWS["twelve"], start_vips, 135, 5, n_clients=12, contenders=(THIS, PLAIN, HAPROXY)),
     "healthy": lambda: compare(ROWS["healthy"], start_vips, 135, 5),
     "sites": lambda: compare(ROWS["sites"], start_sites, 5, 50),
     "restarts": lambda: balance_restarts.compare(CONTENDERS, start_haproxy),

@@ -2,16 +2,21 @@
 /*
  * A backend of limited capacity and its clients, for bench_balance.py. Neither needs processor time to be slow.
  *
- *	queue-load serve ADDRESS:PORT NUMBER MS WORKERS STATUS
+ *	queue-load serve ADDRESS:PORT NUMBER MS WORKERS STATUS [LATER_MS]
  *	queue-load ask ADDRESS:PORT HOST RATE SEED
  *
- * "GET /150" waits for a worker, takes 150 % of MS, and gets STATUS with the header "by: NUMBER". The client makes RATE
- * connections a second at random times, each for one request of 50 to 150 %. The same seed gives the same requests. It
- * prints a line for each: when it began (monotonic), how long it took, both in seconds, and NUMBER or -1.
+ * "GET /150" waits for a worker, takes 150 % of MS, and gets STATUS with the header "by: NUMBER". After SIGUSR1,
+ * LATER_MS replaces MS.
+ *
+ * The client makes RATE connections a second at random times, each for one request of 50 to 150 %. The same seed gives
+ * the same requests. It prints a line for each: when it began (monotonic), how long it took, both in seconds, and NUMBER
+ * or -1.
  */
 #include <err.h>
+#include <errno.h>
 #include <math.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +36,12 @@ static struct request {
 	int percent;
 } requests[CONNECTIONS_MAX];
 static int n_sockets;
+static volatile sig_atomic_t is_later;
+
+static void on_signal(int number)
+{
+	is_later = 1;
+}
 
 static double now(void)
 {
@@ -57,7 +68,8 @@ static void drop(int i)
 
 static void wait_until(double time)
 {
-	if (poll(sockets, n_sockets, (int)ceil(1000 * fmin(1, fmax(0, time - now())))) < 0)
+	if (poll(sockets, n_sockets, (int)ceil(1000 * fmin(1, fmax(0, time - now())))) < 0 &&
+		errno != EINTR)
 		err(1, "poll");
 }
 
@@ -83,7 +95,7 @@ static double take_worker(int n_workers, double seconds)
 	return *worker;
 }
 
-static void serve(const struct hostport *at, const char *answer, int ms, int n_workers)
+static void serve(const struct hostport *at, const char *answer, const int ms[2], int n_workers)
 {
 	int listener = socket(at->addr.ss_family, SOCK_STREAM, 0);
 
@@ -104,7 +116,8 @@ static void serve(const struct hostport *at, const char *answer, int ms, int n_w
 				continue;
 			}
 			if (sockets[i].revents && percent != STREAM)
-				requests[i].time = take_worker(n_workers, ms * (percent / 1e5));
+				requests[i].time =
+					take_worker(n_workers, ms[is_later] * (percent / 1e5));
 			if (requests[i].time <= begun) {
 				send(sockets[i].fd, answer, strlen(answer), MSG_NOSIGNAL);
 				requests[i].time = INFINITY;
@@ -155,15 +168,19 @@ int main(int argc, char **argv)
 	struct hostport at;
 	char answer[128];
 
-	if (argc == 7 && strcmp(argv[1], "serve") == 0 && hostport_parse(argv[2], &at) == 0) {
+	if ((argc == 7 || argc == 8) && strcmp(argv[1], "serve") == 0 &&
+		hostport_parse(argv[2], &at) == 0) {
 		snprintf(answer, sizeof(answer),
 			"HTTP/1.1 %s -\r\nby: %s\r\ncontent-length: 0\r\n\r\n", argv[6], argv[3]);
-		serve(&at, answer, atoi(argv[4]), atoi(argv[5]));
+		signal(SIGUSR1, on_signal);
+		serve(&at, answer, (int[]){atoi(argv[4]), atoi(argv[argc == 8 ? 7 : 4])},
+			atoi(argv[5]));
 	}
 	if (argc == 6 && strcmp(argv[1], "ask") == 0 && hostport_parse(argv[2], &at) == 0) {
 		srand48(atoi(argv[5]));
 		ask(&at, argv[3], atoi(argv[4]));
 	}
-	errx(2, "usage: serve ADDRESS:PORT NUMBER MS WORKERS STATUS | ask ADDRESS:PORT HOST RATE "
+	errx(2, "usage: serve ADDRESS:PORT NUMBER MS WORKERS STATUS [LATER_MS] | ask ADDRESS:PORT "
+		"HOST RATE "
 		"SEED");
 }

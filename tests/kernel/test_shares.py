@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Equal backends get equal shares of new connections, although one of them was there first.
-A slow backend gets no queue."""
+A backend that turns slow gets no queue, and a healthy one is not held back beside those that answer errors at once.
+"""
 import contextlib
+import signal
 import socket
 import time
 
 import pytest
-from cluster import BUILD, wait_until
+from cluster import BUILD, VIPD, wait_until
 from namespace import inside
 from releases import LAST_VIPD
 from timing import unless_stalled
@@ -45,22 +47,28 @@ def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
             assert 0 < 0.75 * sum(got) / 4 <= min(got) and max(got) <= 1.25 * sum(got) / 4
 
 
-def start_backends(node, times_ms, workers):
-    """Returns the options for a vipd that offers them as 1.2.3.4:80."""
-    for port, ms in enumerate(times_ms, 8000):
-        node.spawn(f"backend-{port}", [QUEUE_LOAD, "serve", f":{port}", port, ms, workers, 200])
+def start_backends(node, ms, later_ms, workers):
+    """Returns three backends, and the options for a vipd that offers them as 1.2.3.4:80."""
+    backends = []
+    for port, later in enumerate(later_ms, 8000):
+        backends.append(node.spawn(f"backend-{port}", [QUEUE_LOAD, "serve", f":{port}", port, ms, workers, 200, later]))
         (node.dir / f"{port}.conf").write_text(f"[b{port}]\nvip = 1.2.3.4:80\nport = {port}\n")
     time.sleep(1)
-    return dict(masters=None, services_dir=node.dir, offers_dir="", slow_start="10s")
+    return backends, dict(masters=None, services_dir=node.dir, offers_dir="", slow_start="10s")
 
 
 def weights(node):
     return [weight for _, weight in sorted(node.services().get("tcp 1.2.3.4:80", {}).items())]
 
 
-def start_load(node, rate):
+def start_load(node, rate, backends):
+    """vipd learns the backends' habits for a minute. Then they take their later times."""
     wait_until(lambda: weights(node) == [1] * 3, "all have weight 1")
-    return node.spawn("load", [QUEUE_LOAD, "ask", "1.2.3.4:80", "x", rate, 1])
+    load = node.spawn("load", [QUEUE_LOAD, "ask", "1.2.3.4:80", "x", rate, 1])
+    time.sleep(60)
+    for backend in backends:
+        backend.send(signal.SIGUSR1)
+    return load
 
 
 def wait_called_slow(node):
@@ -72,28 +80,42 @@ def wait_called_slow(node):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LAST_VIPD, reason="needs the last release")
-def test_no_request_fails_in_an_upgrade_and_a_restart_with_a_lowered_weight(own_cluster):
+@pytest.mark.parametrize("before", [
+    pytest.param(LAST_VIPD, marks=pytest.mark.skipif(not LAST_VIPD, reason="needs the last release")), VIPD],
+    ids=["upgrade", "restart"])
+def test_no_request_fails_if_vipd_starts_beside_a_lowered_weight(own_cluster, before):
+    """The new vipd knows no habits, so it ends with plain weights."""
     node = own_cluster.master
-    options = start_backends(node, (5, 5, 1000), 100)
-    node.vipd = node.spawn("old", [LAST_VIPD, *node.vipd_command(**options)[1:]])
-    load = start_load(node, 50)
-    for _ in "upgrade", "restart":
-        wait_until(lambda: weights(node)[2] < weights(node)[0], "the slow backend has a lower weight", 90, 0.5)
-        node.stop_vipd()
-        node.start_vipd(**options)
-        time.sleep(5)
-    wait_until(lambda: weights(node)[2] < weights(node)[0], "it still has a lower weight")
+    backends, options = start_backends(node, 5, (5, 5, 1000), 100)
+    node.vipd = node.spawn("before", [before, *node.vipd_command(**options)[1:]])
+    load = start_load(node, 50, backends)
+    wait_until(lambda: weights(node)[2] < weights(node)[0], "the slow backend has a lower weight", 90, 0.5)
+    node.stop_vipd()
+    node.start_vipd(**options)
+    wait_until(lambda: weights(node) == [1] * 3, "the weights are plain", 180, 0.5)
     assert load.running
     assert {line.split()[2] for line in load.output().splitlines()[:-1]} == {"8000", "8001", "8002"}
+
+
+@pytest.mark.long
+def test_a_healthy_backend_keeps_its_share_beside_two_that_answer_at_once(own_cluster):
+    """Plain weights give it about a quarter. If it counted as slow, it would get 1 to 3 %."""
+    node = own_cluster.master
+    backends, options = start_backends(node, 200, (0, 0, 200), 100)
+    node.start_vipd(**options)
+    load = start_load(node, 15, backends)
+    time.sleep(90)
+    answered_by = [line.split()[2] for line in load.output().splitlines()[-601:-1]]
+    assert answered_by.count("8002") > 0.15 * len(answered_by)
 
 
 @pytest.mark.long
 def test_a_slow_backend_gets_no_queue(own_cluster):
     """With plain weights it would have two open connections more than the others by then, and ever more."""
     node = own_cluster.master
-    node.start_vipd(**start_backends(node, (25, 25, 250), 2))
-    start_load(node, 50)
+    backends, options = start_backends(node, 25, (25, 25, 250), 2)
+    node.start_vipd(**options)
+    start_load(node, 50, backends)
     time.sleep(50)
     log, since, surplus = node.vipd.output(), time.monotonic(), 0
     for _ in range(200):
@@ -108,11 +130,12 @@ def test_a_slow_backend_gets_no_queue(own_cluster):
 
 @pytest.mark.long
 def test_a_pool_of_connections_spreads_evenly_beside_a_lowered_weight(own_cluster):
-    """The last backend is far. By its weight alone, it would get about 4 of the 60."""
+    """The last backend turns slow. By its weight alone, it would get about 4 of the 60."""
     node = own_cluster.master
-    node.start_vipd(**start_backends(node, (5, 5, 200), 100))
-    start_load(node, 35)
-    wait_until(lambda: 5 * weights(node)[2] < weights(node)[0], "the far backend has a low weight", 180, 0.5)
+    backends, options = start_backends(node, 5, (5, 5, 200), 100)
+    node.start_vipd(**options)
+    start_load(node, 35, backends)
+    wait_until(lambda: 5 * weights(node)[2] < weights(node)[0], "the slow backend has a low weight", 180, 0.5)
     since = time.monotonic()
     with contextlib.ExitStack() as stack, inside(node.netns):
         for _ in range(60):

@@ -11,8 +11,7 @@ enum promise {
 	PROMISE_SHARES,   /* As PROMISE_NO_HARM, and each backend keeps two thirds of its share. */
 	PROMISE_RECOVERY, /* As PROMISE_SHARES, and the weights are plain in the end. */
 	PROMISE_FASTER,   /* p99 falls by a third. */
-	PROMISE_MUCH_FASTER, /* p99 falls by two thirds. */
-	PROMISE_AS_CENTRAL,  /* p99 is at most one and a half times that of the central balancer. */
+	PROMISE_AS_CENTRAL, /* p99 is at most one and a half times that of the central balancer. */
 	PROMISE_NO_FLOOD, /* The last backend never gets twice its share, and the weights end plain. */
 	PROMISE_NO_SURPLUS, /* The last backend never gets more than its share in a window. */
 	PROMISE_EVEN_POOL,  /* The last backend gets two thirds of its share of the pool. */
@@ -29,9 +28,33 @@ struct trial {
 extern const struct trial chosen_trials[];
 extern const size_t n_chosen_trials;
 
-/* The kind of a drawn situation says how its last backend differs from the others. A small one has fewer workers,
- * and a weight to match. */
-enum kind { KIND_EQUAL, KIND_SLOW, KIND_HICCUP, KIND_FAR, KIND_SMALL, KIND_NEW, _KIND_N };
-extern const char *const kind_names[_KIND_N];
+enum kind {
+	/* These kinds say how the last backend differs from the others. */
+	KIND_EQUAL,
+	KIND_SLOW,
+	KIND_HICCUP,
+	KIND_FAR,
+	KIND_SMALL, /* It has fewer workers, and a weight to match. */
+	KIND_NEW,
+	/* From here on some backends answer errors at once, and usually most of them do. */
+	KIND_FAILING,  /* They begin at CHANGE. */
+	KIND_BROKEN,   /* They have always failed. */
+	KIND_DEPLOYED, /* They are new, and replace healthy ones. */
+	KIND_RETRIES, /* They begin at CHANGE, and the clients then send two to four times as much. */
+	KIND_RESTART,  /* Each vipd restarts while they fail. */
+	KIND_OUTAGE,   /* All begin to fail, and the others recover after 150 s. */
+	KIND_CASCADE,  /* All turn four to eight times slower, and these fail 30 s later. */
+	KIND_REPLACED, /* All have always failed, and healthy ones replace the others. */
+	KIND_REPAIRED, /* All have always failed, and the others recover. */
+	_KIND_N
+};
+
+/* What vipd promises for the geometric mean of many situations of a kind, as ratios to plain weights. 0 promises nothing. */
+struct kind_promise {
+	const char *name;
+	double p99_max, served_min;
+};
+
+extern const struct kind_promise kinds[_KIND_N];
 
 struct trial trial_draw(enum kind kind, uint64_t seed);

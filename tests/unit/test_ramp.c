@@ -342,7 +342,7 @@ static void read_counts(struct host *h)
 		program(h, TIME);
 }
 
-/* For ten seconds, only the last backend has an open connection. It gets `rate` new ones a second. */
+/* After a minute of short connections, for ten seconds only the last backend has an open connection. It gets `rate` new ones a second. */
 static struct host keep_last_busy(unsigned int rate)
 {
 	struct host h = {ramps_new(), state_of("111")};
@@ -350,6 +350,10 @@ static struct host keep_last_busy(unsigned int rate)
 	for (size_t i = 0; i < 3; i++)
 		h.counts[i] = (struct destination_traffic){
 			h.kernel->services[0]->destinations[i].address, 80, .n_inactive = 100};
+	for (int i = 0; i < 60; i++) {
+		read_counts(&h);
+		h.counts[2].total.connections++;
+	}
 	for (int i = 0; i <= 10; i++) {
 		read_counts(&h);
 		h.counts[2].n_active = 1;
