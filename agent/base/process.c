@@ -45,7 +45,9 @@ struct process {
 	void *userdata;
 };
 
-int process_output_file(void)
+/* A file that cannot grow without end: who writes more than OUTPUT_MAX gets an error somewhat later. A descriptor or a
+ * negative errno. */
+static int output_file(void)
 {
 	int fd = memfd_create("output", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 
@@ -266,8 +268,8 @@ static int spawn_unprivileged(struct process *p, const struct process_options *o
 
 static int open_files(struct process *p)
 {
-	p->out = process_output_file();
-	p->err = p->out < 0 ? p->out : process_output_file();
+	p->out = output_file();
+	p->err = p->out < 0 ? p->out : output_file();
 	return p->err;
 }
 

@@ -38,6 +38,3 @@ int process_new(sd_event *loop, const struct process_options *options,
 	struct process **ret);
 /* Kills it if it still runs, and waits for its end. Takes NULL; returns NULL. */
 struct process *process_free(struct process *p);
-
-/* Makes a memory file for a program's output, which cannot grow beyond 32 MiB. Returns a descriptor or a negative errno. */
-int process_output_file(void);

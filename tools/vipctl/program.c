@@ -6,10 +6,9 @@
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#include "agent/base/process.h"
 
 #define OUTPUT_MAX 65536
 
@@ -71,10 +70,10 @@ static int wait_for(pid_t pid)
 
 int program_run(const char *path, const char *const *argv, char **ret_out, char **ret_errors)
 {
-	int out = process_output_file(), errors = process_output_file();
+	int out = memfd_create("output", MFD_CLOEXEC), errors = memfd_create("errors", MFD_CLOEXEC);
 	char *texts[2];
 	pid_t pid;
-	int r = out < 0 ? out : errors < 0 ? errors : spawn(path, argv, out, errors, &pid);
+	int r = out < 0 || errors < 0 ? -errno : spawn(path, argv, out, errors, &pid);
 
 	if (r == 0)
 		r = wait_for(pid);
