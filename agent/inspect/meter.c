@@ -26,6 +26,7 @@ struct meter {
 	sd_event_source *timer;
 	nsec_t began; /* The last reading began at this time. */
 	bool reading; /* A reading is under way, or waits for the timer. */
+	bool is_polled; /* No client has had to wait for the last reading, so the next one is wanted too. */
 	bool cold; /* the last reading had none before it, and asked for everything: no measure */
 	struct traffic_table *before, *now, *fresh;
 	nsec_t before_at, now_at;
@@ -99,6 +100,7 @@ static void read_again(struct meter *m, bool is_awaited)
 	nsec_t now = now_ns();
 
 	m->reading = true;
+	m->is_polled = !is_awaited;
 	timer_at(m->timer, is_awaited ? now : m->began + meter_whole_steps(now - m->began));
 }
 
@@ -121,7 +123,7 @@ bool meter_look(struct meter *m, struct meter_view *ret)
 	nsec_t age = m->stats.n_readings ? now_ns() - m->now_at : UINT64_MAX;
 	nsec_t pause = (m->cold ? 1 : METER_IDLE) * m->stats.last_duration;
 
-	if (m->auditor && !m->reading && age >= METER_INTERVAL && age >= pause)
+	if (m->auditor && !m->reading && (m->is_polled || age >= METER_INTERVAL) && age >= pause)
 		read_again(m, age >= METER_STALE);
 	if (m->reading && age >= METER_STALE)
 		return false;
