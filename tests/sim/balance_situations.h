@@ -10,7 +10,8 @@ enum promise {
 	PROMISE_NO_HARM,  /* p99 grows by a tenth at most. */
 	PROMISE_SHARES,   /* As PROMISE_NO_HARM, and each backend keeps two thirds of its share. */
 	PROMISE_RECOVERY, /* As PROMISE_SHARES, and the weights are plain in the end. */
-	PROMISE_FASTER,   /* p99 falls by a third. */
+	PROMISE_A_BIT_FASTER, /* p99 falls by 15 %. */
+	PROMISE_FASTER,       /* p99 falls by a third. */
 	PROMISE_AS_CENTRAL, /* p99 is at most one and a half times that of the central balancer. */
 	PROMISE_NO_FLOOD, /* The last backend never gets twice its share, and the weights end plain. */
 	PROMISE_NO_SURPLUS, /* The last backend never gets more than its share in a window. */
