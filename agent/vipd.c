@@ -304,9 +304,10 @@ int main(int argc, char **argv)
 {
 	struct command_line cl = {.argc = argc, .argv = argv, .path = CONFIG_DEFAULT_PATH};
 	struct config *config;
+	static struct disarmer of_stderr, of_stdout;
 	int status;
 
-	stderr = disarm_stream(stderr);
+	stderr = disarm_stream(stderr, &of_stderr);
 	status = parse_program_options(&cl);
 	if (status >= 0)
 		return status;
@@ -317,7 +318,7 @@ int main(int argc, char **argv)
 	switch (cl.mode) {
 	case MODE_CHECK:
 		if (isatty(STDOUT_FILENO)) /* programs need the exact values */
-			stdout = disarm_stream(stdout);
+			stdout = disarm_stream(stdout, &of_stdout);
 		config_print(config, stdout);
 		status = check_service_files(config);
 		break;

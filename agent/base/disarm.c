@@ -92,20 +92,13 @@ void print_disarmed_json(const char *json, FILE *out)
 	}
 }
 
-struct filter {
-	FILE *out;
-	/* The bytes of a character whose end has not come yet, as a string: stdio may split it between two writes. */
-	char begun[5];
-	size_t n_begun;
-};
-
-static void end_character(struct filter *f, FILE *to)
+static void end_character(struct disarmer *f, FILE *to)
 {
 	print_disarmed(f->begun, to);
-	*f = (struct filter){.out = f->out};
+	*f = (struct disarmer){.out = f->out};
 }
 
-static void filter_byte(struct filter *f, char byte, FILE *to)
+static void filter_byte(struct disarmer *f, char byte, FILE *to)
 {
 	if (f->n_begun && (uint8_t)byte >> 6 != 2)
 		end_character(f, to);
@@ -121,7 +114,7 @@ static void filter_byte(struct filter *f, char byte, FILE *to)
 /* One write stays one write, so that the lines of several programs do not mix. */
 static ssize_t write_filtered(void *filter, const char *bytes, size_t n)
 {
-	struct filter *f = filter;
+	struct disarmer *f = filter;
 	AUTO_FREE char *text = NULL;
 	size_t n_text;
 	FILE *to = open_memstream(&text, &n_text);
@@ -134,21 +127,13 @@ static ssize_t write_filtered(void *filter, const char *bytes, size_t n)
 	return fwrite(text, 1, n_text, f->out) == n_text ? (ssize_t)n : 0;
 }
 
-static int free_filter(void *filter)
+FILE *disarm_stream(FILE *out, struct disarmer *f)
 {
-	free(filter);
-	return 0;
-}
-
-FILE *disarm_stream(FILE *out)
-{
-	struct filter *f = xcalloc(1, sizeof(*f));
-	FILE *stream = fopencookie(
-		f, "w", (cookie_io_functions_t){.write = write_filtered, .close = free_filter});
+	FILE *stream = fopencookie(f, "w", (cookie_io_functions_t){.write = write_filtered});
 
 	if (!stream)
 		abort(); /* out of memory */
-	f->out = out;
+	*f = (struct disarmer){.out = out};
 	setbuf(stream, NULL);
 	return stream;
 }

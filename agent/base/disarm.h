@@ -14,5 +14,14 @@ char *disarm(char *text);
 void print_disarmed(const char *text, FILE *out);
 /* Writes JSON, in which they become \uXXXX: the values stay what they are. */
 void print_disarmed_json(const char *json, FILE *out);
-/* Returns an unbuffered stream that writes to `out`, with question marks in their place. Line breaks and tabs stay. */
-FILE *disarm_stream(FILE *out);
+
+struct disarmer {
+	FILE *out;
+	/* The bytes of a character whose end has not come yet, as a string: stdio may split it between two writes. */
+	char begun[5];
+	size_t n_begun;
+};
+
+/* Returns an unbuffered stream that writes to `out`, with question marks in their place. Line breaks and tabs stay.
+ * `f` must outlive it. */
+FILE *disarm_stream(FILE *out, struct disarmer *f);

@@ -197,7 +197,8 @@ static void test_a_stream_is_disarmed_however_it_is_split(void **state)
 	for (size_t split = 0; split < sizeof(text); split++) {
 		char *written = NULL;
 		size_t n;
-		FILE *out = open_memstream(&written, &n), *stream = disarm_stream(out);
+		struct disarmer disarmer;
+		FILE *out = open_memstream(&written, &n), *stream = disarm_stream(out, &disarmer);
 
 		fwrite(text, 1, split, stream);
 		fputs(text + split, stream);
