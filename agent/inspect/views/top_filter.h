@@ -14,8 +14,8 @@ struct top_filter {
 	struct query query;
 	uint16_t port; /* It is 0 unless the text is "80" or ":80". */
 	size_t n_hosts;
-	struct ip_addr
-		*hosts; /* These are the sorted addresses of the hosts that the text names. */
+	/* These are the sorted addresses of the hosts that the text names. */
+	struct ip_addr *hosts;
 };
 
 /* An empty text lets all VIPs through. `text` must outlive the filter, and `table` may be NULL. */

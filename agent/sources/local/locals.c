@@ -32,9 +32,8 @@ static const struct {
 	[TROUBLE_STOPPING] = {"stopping", "is stopping", "none needed if it starts again"},
 	[TROUBLE_NO_LEADER] = {"no leader", "has no leader", "check its servers"},
 	[TROUBLE_TOKEN] = {"refused", "refuses the token, or wants one",
-		"check its address and the token file in vipd.conf, and the token's policy; a "
-		"server "
-		"that has just started refuses all tokens for a moment"},
+		"check its address and the token file in vipd.conf, and the token's policy; "
+		"a server that has just started refuses all tokens for a moment"},
 	[TROUBLE_TOKEN_FILE] = {"no token", "is not asked, because vipd cannot use the token file",
 		"put the token into a file in /etc/vipd that belongs to root and has mode 600"},
 	[TROUBLE_OTHER] = {"failing", "gives no usable answer",

@@ -12,8 +12,8 @@ struct release {
 static const struct fault {
 	const char *text, *fix;
 	struct release fixed; /* All later releases have the fix, too. */
-	struct release
-		backport; /* This is the first release of an older branch that has the fix, if any. */
+	/* This is the first release of an older branch that has the fix, if any. */
+	struct release backport;
 } faults[] = {
 	/* HAProxy's commit 18ece2b42 fixes it. */
 	{"can cut off a page that directly follows an interim answer, such as 103 Early Hints",
