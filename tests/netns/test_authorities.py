@@ -6,9 +6,8 @@ import runpy
 
 import pytest
 from authority import Authority
-from cluster import REPO, VIPCTL, VIPD, Cluster, wait_until
+from cluster import REPO, VIPCTL, Cluster, wait_until
 from public import make_autocert, reloads, start_haproxy
-from releases import VIPD_0_1
 from test_certificates import secure
 
 HOST = "a.example.com"
@@ -121,28 +120,6 @@ def test_the_authority_says_when_to_come_back():
         assert authority.certificate(node, free) != first
         assert [host for _, host, outcome in authority.orders() if outcome == "refused"] == [HOST, "b.example.com"]
         assert typo.popen.wait(30) == 1 and "no node gets certificates for typo.example.org" in typo.output()
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_1, reason="git does not have version 0.1.0")
-def test_beside_0_1():
-    """Its certificate is taken and kept. It cannot undo a renewal, and follows it when it is upgraded."""
-    with Cluster(nodes=2) as cluster:
-        b, (old, new) = Balancers(cluster, key_file=cluster.new_key()), cluster.nodes
-        authority, command = b.authority, old.vipd_command
-        old.vipd_command = lambda **options: [VIPD_0_1 if word == VIPD else word for word in command(**options)]
-        b.start(old, authority.url, contacts=new.address)
-        authority.resolve(HOST, old)
-        b.serve([HOST])
-        first = b.wait_certificate(old)
-        b.start(new, authority.url, contacts=old.address)
-        assert b.wait_certificate(new) == first
-        assert renew(new) == (0, f"renewed {HOST} on 1 node\n")
-        second = authority.certificate(new, HOST)
-        assert second != first == authority.certificate(old, HOST)
-        old.vipd_command = command
-        b.start_vipd(old, authority.url, contacts=new.address)
-        wait_until(lambda: authority.certificate(old, HOST) == second, "the upgraded node has the new one")
 
 
 @pytest.fixture(scope="module")

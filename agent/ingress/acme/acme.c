@@ -11,7 +11,7 @@
  * "certificates" is a JSON object:
  *
  *	{"key": "...",					public key, to which private keys are sealed
- *	 "authority": "5f3a09c1",			missing in vipd 0.1.0, as is "renewal"
+ *	 "authority": "5f3a09c1",			see certificate_authority()
  *	 "thumbprint": "...", "orders": "example.com",	what it orders now, by which account
  *	 "answers": "example.com THUMBPRINT\n",		what its HAProxy answers to an authority
  *	 "gives": {"example.com": {"chain": "PEM", "renewal": 0, "keys": {"KEY OF A NODE": "sealed PEM"}}}}
@@ -473,17 +473,9 @@ static bool lacks(const struct mate *m, const struct site *s)
 	return has_digest(m->due, m->n_due, s);
 }
 
-/* Whether it says nothing of authorities and renewals. */
-static bool is_old(const struct mate *m)
+/* Whether its certificates are as good as those of this node. */
+static bool is_partner(const struct acme *a, const struct mate *m)
 {
-	return !*text_at(m->says, "authority");
-}
-
-/* Whether its certificate for this site is as good as one of this node. */
-static bool is_partner(const struct acme *a, const struct site *s, const struct mate *m)
-{
-	if (is_old(m))
-		return m->says && !is_outdated(a, s);
 	return strcmp(text_at(m->says, "authority"), a->authority) == 0;
 }
 
@@ -525,10 +517,8 @@ static void take_gift(struct acme *a, const struct mate *m, const char *host, js
 	uint32_t renewal = (uint32_t)json_object_get_int64(get(gift, "renewal", json_type_int));
 	struct validity v;
 
-	if (!s || !is_due(a, s) || !is_partner(a, s, m))
+	if (!s || !is_due(a, s) || !is_partner(a, m))
 		return;
-	if (is_old(m))
-		renewal = s->origin.renewal;
 	if (s->validity.until && renewal < s->requested)
 		return;
 	key = open_sealed(a, text_at(get(gift, "keys", json_type_object), a->public_text));
@@ -555,7 +545,7 @@ static void take_gifts(struct acme *a)
 	}
 }
 
-/* The first node of the pool that has it gives it. An old one may have a certificate that the others have replaced. */
+/* The first node of the pool that has it gives it. */
 static bool is_giver(const struct acme *a, const struct site *s)
 {
 	for (size_t i = 0; i < s->pool->n_nodes; i++) {
@@ -563,7 +553,7 @@ static bool is_giver(const struct acme *a, const struct site *s)
 
 		if (!m)
 			return true; /* this node */
-		if (!is_old(m) && is_partner(a, s, m) && !lacks(m, s))
+		if (is_partner(a, m) && !lacks(m, s))
 			return false;
 	}
 	return false;
@@ -592,7 +582,7 @@ static void add_key(json_object *gift, const char *public_text, const char *key)
 /* Whether this node has to give it to that one, which may want the same host for another pool. */
 static bool owes(const struct acme *a, const struct site *s, const struct mate *m)
 {
-	if (!is_partner(a, s, m) || !lacks(m, s))
+	if (!is_partner(a, m) || !lacks(m, s))
 		return false;
 	if (is_due(a, s)) /* for all nodes then, so is_giver() cannot tell who has it */
 		return !is_missing(a, s) && !is_outdated(a, s) && has_digest(m->missing, m->n_missing, s);
@@ -761,7 +751,7 @@ static bool is_mine(const struct acme *a, const struct site *s)
 
 		if (!m)
 			after_self = true;
-		else if (is_partner(a, s, m) && (!after_self || !lacks(m, s)))
+		else if (is_partner(a, m) && (!after_self || !lacks(m, s)))
 			return false;
 	}
 	return true;
