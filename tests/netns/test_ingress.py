@@ -271,6 +271,39 @@ print(time.monotonic())
 """
 
 
+def test_applications_keep_their_backends_while_files_cannot_be_written(ingress):
+    """An application whose backend no file records would lose it to the next one that comes first in the alphabet."""
+    cluster, config, owners = ingress.cluster, ingress.folder / "config", {}
+    cluster.deploy("/web")
+    [(address, port)] = [b.split(":") for b in cluster.backends("/web")]
+
+    def publish(*apps):
+        """Returns the outcome, and the applications that HAProxy has a route for."""
+        for app in apps:
+            ingress.driver.stdin.write(f'publish lb.@F/{app}:0 {address} {port} {{"routes":["{app}.org/"]}}\n')
+        outcome = ingress.ask("apply now").split()[0]
+        with socket.socket(socket.AF_UNIX) as s:
+            s.settimeout(30)
+            s.connect(str(ingress.folder / "haproxy.sock"))
+            s.sendall(f"show map {ingress.folder}/maps/lb.map\n".encode())
+            routes = re.findall(r"(\w+)\.org/ (\S+)", s.makefile().read())
+        for app, backend in routes:
+            assert owners.setdefault(backend, app) == app, f"{backend} has gone from {owners[backend]} to {app}"
+        return outcome, sorted(app for app, _ in routes)
+
+    ingress.set_pool({"name": "lb", "haproxyGroups": ["external"], "haproxy": {"frontends": [{"bindPort": 80}]}})
+    assert ingress.ask("apply").startswith("absent")
+    ingress.start()
+    assert publish("old") == ("done", ["old"])
+    subprocess.run(["mount", "--bind", "-o", "ro", config, config], check=True)
+    try:
+        meanwhile = [publish("old", "b"), publish("old", "b", "a")]
+    finally:
+        subprocess.run(["umount", "--lazy", config], check=True)
+    assert meanwhile == [("failed", ["old"])] * 2
+    assert publish("old", "b", "a") == ("done", ["a", "b", "old"])
+
+
 @pytest.mark.long
 def test_one_more_of_a_thousand(ingress):
     """An application with a host name comes to 1,000 others without a reload, and in much less time. Then nothing is left

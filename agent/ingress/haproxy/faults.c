@@ -169,6 +169,7 @@ struct pool_faults faults_find(const char *folder, const struct pool *pool,
 
 	for (size_t i = 0; i < pool->haproxy->n_backends; i++)
 		works |= look_at_backend(&faults, pool, &pool->haproxy->backends[i], have);
+	spares->is_frozen = true;
 	(void)spares_place(spares, wanted);
 	for (size_t i = 0; spares_get_place(spares, wanted, i, &place); i++)
 		works |= look_at_application(&faults, pool, &place, have);

@@ -259,18 +259,26 @@ static void index_done(struct index *x)
 
 static size_t find_spare(const struct spares *s, const struct app *a)
 {
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n && !s->is_frozen; i++)
 		if (!s->list[i].service && fits(&s->list[i], a))
 			return i;
 	return NOWHERE;
 }
 
+static void give_spare(struct spares *s, struct app *a, size_t place)
+{
+	a->place = place;
+	s->list[place].service = arena_strdup(s->arena, a->service);
+	s->is_changed = true;
+}
+
 /* Its host names need not wait for the reload that opens its port. */
 static void lend_spare(struct spares *s, struct app *a)
 {
-	a->place = find_spare(s, &(struct app){.options = a->options});
-	if (a->place != NOWHERE)
-		s->list[a->place].service = arena_strdup(s->arena, a->service);
+	size_t spare = find_spare(s, &(struct app){.options = a->options});
+
+	if (spare != NOWHERE)
+		give_spare(s, a, spare);
 }
 
 size_t spares_place(struct spares *s, const struct spares_wanted *w)
@@ -297,8 +305,7 @@ size_t spares_place(struct spares *s, const struct spares_wanted *w)
 		}
 		if (a->place != NOWHERE)
 			s->list[a->place].service = ""; /* nobody's until the next reload */
-		a->place = spare;
-		s->list[a->place].service = arena_strdup(s->arena, a->service);
+		give_spare(s, a, spare);
 	}
 	index_done(&x);
 	return n_missing;

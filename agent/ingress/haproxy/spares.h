@@ -6,7 +6,8 @@
  * reload, unless it wants a port of its own, or options that no spare backend has.
  *
  * Between two reloads a backend serves one application only. Otherwise a request that waits for another try could reach
- * somebody else's application.
+ * somebody else's application. Only a file says who has which backend, so a new application waits while that file cannot be
+ * written.
  */
 #include <json-c/json.h>
 #include <stdio.h>
@@ -34,6 +35,8 @@ struct spares {
 	struct arena *arena; /* of all texts */
 	size_t n;
 	struct spare *list;
+	bool is_frozen;  /* spares_place() gives no further backend away. */
+	bool is_changed; /* spares_place() has given a backend away. */
 };
 
 struct spares *spares_new(void);
