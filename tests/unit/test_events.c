@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/inspect/daemon.h"
+#include "agent/inspect/history/event_stream.h"
 #include "agent/inspect/history/watch.h"
 
 static void test_numbers_begin_at_one_and_go_on(void **state)
@@ -111,7 +112,7 @@ static void test_watcher_is_greeted_and_shown_all(void **state)
 
 	watch_source(w, "one");
 	watch_source(w, "two");
-	watch_view(w, &request, &reply);
+	event_stream_open(watch_events(w), watch_instance(w), &request, &reply);
 	text = next(&reply.stream);
 	assert_int_equal(strncmp(text, "{\"hello\":", 9), 0);
 	free(text);
@@ -134,7 +135,7 @@ static void test_watcher_that_lags_is_told_and_dropped(void **state)
 	struct control_reply reply = {0};
 	char *text;
 
-	watch_view(w, &request, &reply);
+	event_stream_open(watch_events(w), watch_instance(w), &request, &reply);
 	free(next(&reply.stream));
 	for (int i = 0; i < EVENTS_KEPT + 5; i++)
 		watch_source(w, "x");

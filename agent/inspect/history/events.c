@@ -185,3 +185,16 @@ void events_latency(const struct events *e, struct events_latency *ret)
 	ret->p99 = sorted[(n * 99 + 99) / 100 - 1];
 	ret->max = sorted[n - 1];
 }
+
+nsec_t node_steps_first(const struct node_steps *s)
+{
+	nsec_t first = s->told;
+
+	if (s->missed && s->missed < first)
+		first = s->missed;
+	if (s->severed && s->severed < first)
+		first = s->severed;
+	if (s->probed && s->probed < first)
+		first = s->probed;
+	return first;
+}

@@ -69,6 +69,8 @@ const char *event_cause_text(enum event_cause cause);
 struct node_steps {
 	nsec_t missed, severed, probed, told;
 };
+/* Returns the time of the first step that this node saw. That is `told` if it was no neighbour. */
+nsec_t node_steps_first(const struct node_steps *s);
 
 struct event {
 	uint64_t seq; /* 1, 2, ...; set by events_add() */

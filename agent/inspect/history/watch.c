@@ -15,10 +15,10 @@
 #include <time.h>
 
 #include "agent/base/log.h"
-#include "agent/base/version.h"
 #include "agent/inspect/daemon.h"
+#include "agent/inspect/history/event_stream.h"
 #include "agent/inspect/history/journal.h"
-#include "agent/inspect/put.h"
+#include "agent/inspect/history/node_watch.h"
 #include "agent/inspect/standing/standing.h"
 #include "agent/inspect/standing/why_input.h"
 #include "agent/table/task_id.h"
@@ -32,8 +32,6 @@
 #define STATUS_TOLD 100
 /* us; a change of a port that is older was not the cause: the backend was undrained, or this vipd has just started. */
 #define PORT_NEWS 10000000
-/* Events that are made into lines at once. */
-#define LINES_AT_ONCE 64
 
 /* What holds for some VIPs until it ends: refused, in conflict, no backend listens. Sorted. */
 struct lasting_item {
@@ -52,6 +50,7 @@ struct watch {
 	struct events *events;
 	struct journal *journal; /* NULL: not kept */
 	struct gone *gone;
+	struct node_watch *nodes;
 	char instance[SD_ID128_STRING_MAX]; /* of this process: numbers begin anew with each */
 	/* the run */
 	enum event_cause cause;
@@ -60,10 +59,6 @@ struct watch {
 	size_t n_added;
 	struct event *added; /* VIPs that came, until they are told; texts are owned */
 	struct lasting refused, conflicts, silent;
-	size_t n_healths;
-	struct node_health *healths; /* as they were told; sorted by agent */
-	size_t n_leaving;
-	struct ip_addr *leaving; /* nodes that went down in this run */
 	uint64_t n_rule_repairs;
 	nsec_t status_second; /* in which n_status such changes came */
 	size_t n_status;
@@ -94,6 +89,11 @@ void watch_tell(struct watch *w, struct event *e)
 	journal_wake(w->journal);
 	control_wake(w->daemon->control);
 	control_wake(w->daemon->http);
+}
+
+static void on_event(void *userdata, struct event *e)
+{
+	watch_tell(userdata, e);
 }
 
 static const struct vip *find_vip(const struct watch *w, const struct service_key *key)
@@ -254,97 +254,6 @@ static void change_conflicts(struct watch *w)
 	change_lasting(w, &w->conflicts, fresh, EVENT_CONFLICT, EVENT_CONFLICT_OVER);
 }
 
-/* Puts an event about a node on the timeline, for the first of its addresses. The texts are valid until the next call.
- * `since` is the beginning of what the event ends, or 0. */
-static void set_story(const struct watch *w, struct event *e, const struct ip_addr *agent,
-	const char *what, nsec_t since)
-{
-	const struct liveness *l = cluster_liveness(w->daemon->cluster);
-	const struct overlay_node *n = liveness_find(l, agent);
-	static char host[HOST_STRLEN], text[128];
-	char time[32];
-
-	if (!n || !ip_addr_equal(n->addresses, agent))
-		return;
-	snprintf(text, sizeof(text), since ? "%s, after %s" : "%s", what,
-		time_text((double)(now_ns() - since) / 1e9, time));
-	e->subject = (char *)liveness_name(l, agent, 0, host);
-	e->text = text;
-}
-
-/* `h` is what is known of it now; NULL: it is simply up. `silent` is since when it was away. */
-static void tell_node(
-	struct watch *w, const struct ip_addr *agent, const struct node_health *h, nsec_t silent)
-{
-	enum health health = h ? h->health : HEALTH_UP;
-	AUTO_FREE char *confirmed = NULL;
-	static const enum event_kind kinds[] = {
-		[HEALTH_UP] = EVENT_NODE_UP,
-		[HEALTH_DOWN] = EVENT_NODE_DOWN,
-		[HEALTH_CONFIRMED] = EVENT_NODE_CONFIRMED,
-		[HEALTH_HELD] = EVENT_NODE_HELD,
-		[HEALTH_SILENT] = EVENT_NODE_DOWN,
-	};
-	char buf[IP_ADDR_STRLEN];
-	struct event e = {
-		.kind = kinds[health],
-		.cause = w->cause,
-		.detail = (char *)ip_addr_format(agent, buf),
-	};
-
-	if (health == HEALTH_UP && !liveness_find(cluster_liveness(w->daemon->cluster), agent))
-		return; /* it is not up, but forgotten */
-	if (health == HEALTH_CONFIRMED)
-		e.detail = confirmed = xasprintf("%s: down for %.1f s, so its backends are removed",
-			buf, (double)(now_ns() - h->since) / (double)NSEC_PER_SEC);
-	if (e.kind == EVENT_NODE_DOWN)
-		set_story(w, &e, agent, h->off ? "has shut down" : "is silent", 0);
-	else if (e.kind == EVENT_NODE_UP)
-		set_story(w, &e, agent, "is back", silent);
-	watch_tell(w, &e);
-	if (kinds[health] != EVENT_NODE_DOWN || w->n_leaving >= RUN_TOLD)
-		return;
-	w->leaving = xrealloc(w->leaving, w->n_leaving + 1, sizeof(*w->leaving));
-	w->leaving[w->n_leaving++] = *agent;
-}
-
-/* tell_held() has told when a hold begins, and when the node goes down meanwhile. */
-static bool is_news(enum health before, enum health now)
-{
-	if (now == HEALTH_HELD || now == HEALTH_SILENT || now == HEALTH_DOWN)
-		return before == HEALTH_UP;
-	return before != now;
-}
-
-/* Who is not listed is up. */
-static void change_healths(struct watch *w)
-{
-	size_t n, i = 0, k = 0;
-	const struct node_health *fresh =
-		liveness_healths(cluster_liveness(w->daemon->cluster), &n);
-
-	while (i < w->n_healths || k < n) {
-		int c = i == w->n_healths ? 1
-			: k == n          ? -1
-					  : ip_addr_cmp(&w->healths[i].agent, &fresh[k].agent);
-		enum health before = c <= 0 ? w->healths[i].health : HEALTH_UP;
-		enum health now = c >= 0 ? fresh[k].health : HEALTH_UP;
-
-		if (before == HEALTH_UP && now == HEALTH_CONFIRMED) /* it has shut down */
-			tell_node(w, &fresh[k].agent,
-				&(struct node_health){.health = HEALTH_DOWN, .off = fresh[k].off}, 0);
-		if (is_news(before, now))
-			tell_node(w, c <= 0 ? &w->healths[i].agent : &fresh[k].agent,
-				c >= 0 ? &fresh[k] : NULL, c <= 0 ? w->healths[i].silent_since : 0);
-		i += c <= 0;
-		k += c >= 0;
-	}
-	w->healths = xrealloc(w->healths, n, sizeof(*w->healths));
-	if (n)
-		memcpy(w->healths, fresh, n * sizeof(*fresh));
-	w->n_healths = n;
-}
-
 /* --- a run ----------------------------------------------------------------- */
 
 void watch_table(struct watch *w, const struct table_change *change, nsec_t now)
@@ -395,7 +304,8 @@ void watch_desired(struct watch *w, enum event_cause cause, nsec_t seen, nsec_t 
 		w->cause = cause; /* and seen when the older cause was */
 	}
 	w->decided = now;
-	change_healths(w);
+	node_watch_healths(w->nodes, cluster_liveness(w->daemon->cluster), w->cause,
+		(struct event_sink){on_event, w});
 	change_refused(w);
 	change_silent(w);
 	if (w->daemon->forwarding.desired->drains_changed)
@@ -624,68 +534,6 @@ static void tell_added(struct watch *w, nsec_t now)
 	w->n_added = 0;
 }
 
-/* The first of a node's steps that this node saw; `told` if it was no neighbour. */
-static nsec_t first_step(const struct node_steps *s)
-{
-	nsec_t first = s->told;
-
-	if (s->missed && s->missed < first)
-		first = s->missed;
-	if (s->severed && s->severed < first)
-		first = s->severed;
-	if (s->probed && s->probed < first)
-		first = s->probed;
-	return first;
-}
-
-static void print_step(FILE *f, const char *what, nsec_t at, nsec_t first)
-{
-	if (at)
-		fprintf(f, ", %s +%llu ms", what,
-			(unsigned long long)((at - first) / NSEC_PER_MSEC));
-}
-
-/* "10.0.0.12: missed a ping +0 ms, its kernel asked +51 ms, ..." Caller frees. */
-static char *steps_text(const struct ip_addr *agent, const struct node_steps *s, nsec_t kernel)
-{
-	char *text = NULL, buf[IP_ADDR_STRLEN];
-	nsec_t first = first_step(s);
-	size_t n;
-	FILE *f = open_memstream(&text, &n);
-
-	if (!f)
-		abort(); /* out of memory */
-	fprintf(f, "%s: is down", ip_addr_format(agent, buf));
-	print_step(f, "missed a ping", s->missed, first);
-	print_step(f, "its kernel asked", s->probed, first);
-	print_step(f, "a link closed", s->severed, first);
-	print_step(f, "known to be down", s->told, first);
-	print_step(f, "out of the kernel", kernel, first);
-	fclose(f);
-	return text;
-}
-
-/* The kernel has done what their going down made necessary. A node is told by its first address. */
-static void tell_out(struct watch *w, nsec_t now)
-{
-	for (size_t i = 0; i < w->n_leaving; i++) {
-		const struct ip_addr *agent = &w->leaving[i];
-		const struct overlay_node *n =
-			liveness_find(cluster_liveness(w->daemon->cluster), agent);
-		struct event e = {.kind = EVENT_NODE_OUT, .cause = CAUSE_NODE, .kernel = now};
-		AUTO_FREE char *detail = NULL;
-
-		if (!n || ip_addr_cmp(&n->addresses[0], agent) != 0)
-			continue;
-		e.steps = (struct node_steps){n->missed, n->severed, n->probed, n->told};
-		e.seen = n->told;
-		e.decided = w->decided;
-		e.detail = detail = steps_text(agent, &e.steps, now);
-		watch_tell(w, &e);
-	}
-	w->n_leaving = 0;
-}
-
 static void tell_more(struct watch *w, nsec_t now)
 {
 	struct event e = {
@@ -718,7 +566,8 @@ void watch_settled(struct watch *w)
 	nsec_t now = now_ns();
 
 	tell_added(w, now);
-	tell_out(w, now);
+	node_watch_settled(w->nodes, cluster_liveness(w->daemon->cluster), w->decided, now,
+		(struct event_sink){on_event, w});
 	tell_more(w, now);
 	w->n_told = 0;
 	change_conflicts(w);
@@ -726,8 +575,9 @@ void watch_settled(struct watch *w)
 
 /* --- what moves no backend ------------------------------------------------- */
 
-static void tell_status(struct watch *w, struct event *e)
+static void tell_status(void *userdata, struct event *e)
 {
+	struct watch *w = userdata;
 	nsec_t now = now_ns();
 
 	if (now / NSEC_PER_SEC != w->status_second) {
@@ -742,72 +592,11 @@ static void tell_status(struct watch *w, struct event *e)
 		w->n_more[e->kind]++;
 }
 
-/* What is told of it, as watch_desired() tells it, is that it is down. */
-static bool told_down(const struct watch *w, const struct ip_addr *agent)
-{
-	for (size_t i = 0; i < w->n_healths; i++)
-		if (ip_addr_cmp(&w->healths[i].agent, agent) == 0)
-			return w->healths[i].health != HEALTH_UP;
-	return false;
-}
-
-/* One that comes back and is held, and that goes down while it is held, changes nothing for backends. */
-static bool tell_held(struct watch *w, const struct overlay_node *node)
-{
-	const struct ip_addr *agent = &node->addresses[0];
-	const struct node_health *h = liveness_health(cluster_liveness(w->daemon->cluster), agent);
-	nsec_t now = now_ns();
-	AUTO_FREE char *detail = NULL;
-	char buf[IP_ADDR_STRLEN];
-	struct event e = {.cause = CAUSE_NODE};
-
-	ip_addr_format(agent, buf);
-	if (!h || !told_down(w, agent))
-		return false;
-	if (node->status == GOSSIP_STATUS_DOWN) {
-		e.kind = EVENT_NODE_DOWN;
-		detail = xstrdup(buf);
-	} else if (node->status == GOSSIP_STATUS_UP && h->until > now) {
-		e.kind = EVENT_NODE_HELD;
-		detail = xasprintf("%s: up again, went down %u times: held down for %.0f s", buf,
-			h->n_flaps, (double)(h->until - now) / (double)NSEC_PER_SEC);
-	} else {
-		return false;
-	}
-	e.detail = detail;
-	tell_status(w, &e);
-	return true;
-}
-
 void watch_status(
 	struct watch *w, const struct overlay_node *node, enum gossip_status before, nsec_t since)
 {
-	bool gone = node->status == GOSSIP_STATUS_AGENTLESS;
-	AUTO_FREE char *detail = NULL;
-	char buf[IP_ADDR_STRLEN];
-	struct event e = {.cause = CAUSE_NODE};
-
-	if (!node->n_addresses || liveness_is_earlier_id(cluster_liveness(w->daemon->cluster), node) ||
-		tell_held(w, node))
-		return;
-	ip_addr_format(&node->addresses[0], buf);
-	if (liveness_only_host_answers(node->status)) {
-		e.kind = gone ? EVENT_VIPD_GONE : EVENT_VIPD_STALLED;
-		detail = xasprintf("%s: vipd %s, %s", buf,
-			gone ? "does not run" : "does not answer", liveness_host_text(node));
-		set_story(w, &e, node->addresses, strchr(detail, ' ') + 1, 0);
-	} else if (node->status == GOSSIP_STATUS_UP && liveness_only_host_answers(before)) {
-		nsec_t now = now_ns();
-
-		e.kind = EVENT_VIPD_BACK;
-		set_story(w, &e, node->addresses, "vipd is back", since);
-		detail = xasprintf("%s: after %.1f s", buf,
-			since && now > since ? (double)(now - since) / (double)NSEC_PER_SEC : 0.0);
-	} else {
-		return;
-	}
-	e.detail = detail;
-	tell_status(w, &e);
+	node_watch_status(w->nodes, cluster_liveness(w->daemon->cluster), node, before, since,
+		(struct event_sink){tell_status, w});
 }
 
 void watch_self(struct watch *w, enum gossip_self self, const char *text)
@@ -869,181 +658,6 @@ void watch_flushed(struct watch *w)
 
 /* --- showing them ---------------------------------------------------------- */
 
-static void put_vip(json_object *o, const struct event *e)
-{
-	char buf[ENDPOINT_STRLEN];
-	AUTO_FREE char *text = NULL;
-
-	if (e->service.address.family == AF_UNSPEC)
-		return;
-	endpoint_format(&e->service.address, e->service.port, buf);
-	text = e->name ? xasprintf("%s:%u", e->name, e->service.port) : xstrdup(buf);
-	put_string(o, "vip", text);
-	put_protocol(o, "protocol", e->service.protocol);
-	put_address(o, "address", &e->service.address);
-	put_int(o, "port", e->service.port);
-}
-
-static void put_backend(json_object *o, const struct event *e)
-{
-	char buf[ENDPOINT_STRLEN];
-
-	if (e->backend.family == AF_UNSPEC)
-		return;
-	put_string(o, "backend", endpoint_format(&e->backend, e->backend_port, buf));
-	put_string(o, "task", e->task);
-	put_int(o, "weight_before", e->weight_before);
-	put_int(o, "weight", e->weight);
-}
-
-static void put_step(json_object *o, const char *key, nsec_t at, nsec_t first)
-{
-	if (at)
-		put_duration(o, key, at - first);
-}
-
-/* Seconds since the first of them. */
-static void put_steps(json_object *o, const struct event *e)
-{
-	json_object *steps;
-	nsec_t first = first_step(&e->steps);
-
-	if (e->kind != EVENT_NODE_OUT)
-		return;
-	steps = json_object_new_object();
-	put_step(steps, "missed", e->steps.missed, first);
-	put_step(steps, "probed", e->steps.probed, first);
-	put_step(steps, "severed", e->steps.severed, first);
-	put_step(steps, "known", e->steps.told, first);
-	put_step(steps, "kernel", e->kernel, first);
-	json_object_object_add(o, "steps", steps);
-}
-
-static char *event_line(const struct event *e)
-{
-	json_object *o = json_object_new_object(), *latency;
-
-	put_int(o, "seq", e->seq);
-	put_seconds_us(o, "time", e->wall_us);
-	put_seconds_us(o, "monotonic", e->at / NSEC_PER_USEC);
-	put_string(o, "kind", event_kind_text(e->kind));
-	put_vip(o, e);
-	put_backend(o, e);
-	put_string(o, "cause", event_cause_text(e->cause));
-	put_string(o, "detail", e->detail);
-	put_string(o, "subject", e->subject);
-	put_string(o, "text", e->text);
-	put_steps(o, e);
-	if (e->seen && e->kernel >= e->seen) {
-		latency = json_object_new_object();
-		put_duration(latency, "decided", e->decided > e->seen ? e->decided - e->seen : 0);
-		put_duration(latency, "kernel", e->kernel - e->seen);
-		if (e->port_us && e->wall_us > e->port_us)
-			put_seconds(latency, "listener", (double)(e->wall_us - e->port_us) / 1e6);
-		json_object_object_add(o, "latency", latency);
-	}
-	return put_to_text(o);
-}
-
-/* {"what": {"lost": n}} */
-static char *lost_line(const char *what, uint64_t n)
-{
-	return xasprintf("{\"%s\":{\"lost\":%llu}}\n", what, (unsigned long long)n);
-}
-
-struct watcher {
-	struct watch *watch;
-	uint64_t next; /* event to be shown */
-	bool greeted, over, follow;
-};
-
-static char *greeting(struct watcher *r)
-{
-	const struct watch *w = r->watch;
-	json_object *o = json_object_new_object(), *hello = json_object_new_object();
-	uint64_t first = events_first(w->events);
-	AUTO_FREE char *text = NULL, *gap = NULL;
-
-	put_string(hello, "version", version_text);
-	put_string(hello, "instance", w->instance);
-	put_int(hello, "first", first);
-	put_int(hello, "next", events_next(w->events));
-	json_object_object_add(o, "hello", hello);
-	text = put_to_text(o);
-	r->greeted = true;
-	if (r->next < first) {
-		gap = lost_line("gap", first - r->next);
-		r->next = first;
-	}
-	return xasprintf("%s%s", text, str_or(gap, ""));
-}
-
-static char *some_lines(struct watcher *r)
-{
-	char *text = NULL;
-	size_t n = 0;
-	FILE *f = open_memstream(&text, &n);
-	const struct event *e;
-
-	if (!f)
-		abort(); /* out of memory */
-	for (int i = 0; i < LINES_AT_ONCE && (e = events_get(r->watch->events, r->next)); i++) {
-		AUTO_FREE char *line = event_line(e);
-
-		fputs(line, f);
-		r->next++;
-	}
-	fclose(f);
-	return text;
-}
-
-static char *watcher_next(void *userdata, bool *ret_end)
-{
-	struct watcher *r = userdata;
-	const struct events *events = r->watch->events;
-
-	if (!r->greeted)
-		return greeting(r);
-	if (r->next < events_first(events) && !r->over) {
-		r->over = true;
-		return lost_line("lagged", events_first(events) - r->next);
-	}
-	if (!r->over && r->next < events_next(events))
-		return some_lines(r);
-	*ret_end = r->over || !r->follow;
-	return NULL;
-}
-
-static void watcher_done(void *userdata)
-{
-	free(userdata);
-}
-
-void watch_view(struct watch *w, const struct control_request *request, struct control_reply *reply)
-{
-	const char *instance = control_argument(request, "instance");
-	const char *follow = control_argument(request, "follow");
-	uint64_t since, last, next = events_next(w->events), first = events_first(w->events);
-	struct watcher *r;
-
-	if (!control_number(request, "since", 0, &since) ||
-		!control_number(request, "last", next, &last)) {
-		reply->status = 400;
-		reply->body = put_error("since and last are numbers");
-		return;
-	}
-	if (instance && strcmp(instance, w->instance) != 0)
-		since = 0;
-	r = xcalloc(1, sizeof(*r));
-	r->watch = w;
-	r->follow = follow && strcmp(follow, "0") != 0;
-	r->next = control_argument(request, "since") ? (since < next ? since + 1 : next) : first;
-	if (next - r->next > last && r->next < next)
-		r->next = next - last;
-	reply->type = "application/x-ndjson";
-	reply->stream = (struct control_stream){watcher_next, watcher_done, r, r->follow};
-}
-
 void watch_view_timeline(struct watch *w, struct control_reply *reply)
 {
 	reply->type = "application/x-ndjson";
@@ -1060,7 +674,7 @@ void watch_view_history(struct watch *w, struct control_reply *reply)
 
 void watch_keep(struct watch *w, sd_event *loop, const char *path)
 {
-	w->journal = journal_new(loop, path, w->events, event_line);
+	w->journal = journal_new(loop, path, w->events, event_stream_line);
 }
 
 struct watch *watch_new(struct daemon *d)
@@ -1073,6 +687,7 @@ struct watch *watch_new(struct daemon *d)
 	w->daemon = d;
 	w->events = events_new(EVENTS_KEPT);
 	w->gone = gone_new();
+	w->nodes = node_watch_new();
 	return w;
 }
 
@@ -1083,11 +698,10 @@ struct watch *watch_free(struct watch *w)
 	journal_free(w->journal);
 	events_free(w->events);
 	gone_free(w->gone);
+	node_watch_free(w->nodes);
 	for (size_t i = 0; i < w->n_added; i++)
 		free(w->added[i].name);
 	free(w->added);
-	free(w->healths);
-	free(w->leaving);
 	free(w->refused.list);
 	free(w->conflicts.list);
 	free(w->silent.list);

@@ -2,8 +2,9 @@
 #pragma once
 /*
  * The daemon's observer: turns what happens (steps that the kernel acknowledged, refusals that
- * begin and end, a source that fails) into events, and serves them to those who watch. It decides
- * nothing; without it all would go the same way.
+ * begin and end, a source that fails) into events, and keeps them. It decides nothing; without it
+ * all would go the same way. node_watch.h makes the events about other nodes, and event_stream.h
+ * serves them all.
  */
 #include "agent/cluster/overlay/overlay.h"
 #include "agent/inspect/control.h"
@@ -51,11 +52,6 @@ void watch_source(struct watch *w, const char *error);
 void watch_rules(struct watch *w, uint64_t n_repairs);
 void watch_flushed(struct watch *w);
 
-/* GET /v1/events?since=SEQ|last=N&instance=ID&follow=1: one JSON object a line. The first is
- * {"hello": ...}; {"gap": ...} says what was dropped before; {"lagged": ...} is the last line for
- * one who reads too slowly. */
-void watch_view(
-	struct watch *w, const struct control_request *request, struct control_reply *reply);
 /* GET /v1/timeline: the last events that have a text, also from before a restart. */
 void watch_view_timeline(struct watch *w, struct control_reply *reply);
 /* GET /v1/history: all events in the files, one JSON object a line. */

@@ -34,6 +34,7 @@
  */
 #include "agent/inspect/views/views.h"
 
+#include "agent/inspect/history/event_stream.h"
 #include "agent/inspect/views/page.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
@@ -63,7 +64,7 @@ void view_wait_for_meter(
 static void view_events(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
-	watch_view(d->watch, request, reply);
+	event_stream_open(watch_events(d->watch), watch_instance(d->watch), request, reply);
 }
 
 static void view_history(
