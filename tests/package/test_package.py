@@ -23,6 +23,7 @@ from machine import Machine
 PACKAGES = pathlib.Path(os.environ["VIPD_PACKAGES"])
 CAPABILITIES = {10: "net_bind_service", 11: "net_broadcast", 12: "net_admin", 13: "net_raw"}
 VIP = "1.2.3.4:5000"
+MIGRATE_PAGE = "tools/vipd-migrate.8"
 CONFIG = "[vipd]\nmasters = %s\npoll_interval = 200ms\n"
 # What a newly started vipd may take, in a guest on a busy machine.
 PATIENCE = 30
@@ -69,11 +70,23 @@ def resolves_others(machine):
     return OTHER_ADDRESS in machine.run(f"resolvectl query --cache=no -4 {OTHER_NAME}", check=False).stdout
 
 
+def console_blocks(page, section):
+    text = (REPO / "docs" / page).read_text().split(f"\n## {section}\n")[1].split("\n## ")[0]
+    return re.findall(r"^```console\n(.*?)^```", text, re.M | re.S)
+
+
+def displays(section):
+    """The literal displays in a subsection of vipd-migrate(8), as man prints them."""
+    text = (REPO / MIGRATE_PAGE).read_text().split(f"\n.Ss {section}\n")[1].split("\n.Ss ")[0].split("\n.Sh ")[0]
+    for escape, character in (r"\(aq", "'"), (r"\(ha", "^"), (r"\(ti", "~"), (r"\e", "\\"):
+        text = text.replace(escape, character)
+    return re.findall(r"^\.Bd -literal\n(.*?)^\.Ed", text, re.M | re.S)
+
+
 def guide(page, section):
     """What the operator's guide types in a section: (command, the lines typed after it), of each root's
     prompt."""
-    text = (REPO / "docs" / page).read_text().split(f"\n## {section}\n")[1].split("\n## ")[0]
-    for block in re.findall(r"^```console\n(.*?)^```", text, re.M | re.S):
+    for block in displays(section) if page == MIGRATE_PAGE else console_blocks(page, section):
         for command in re.split(r"^# ", block, flags=re.M)[1:]:
             first, *typed = command.splitlines(keepends=True)
             yield first.rstrip(), "".join(typed)
@@ -401,7 +414,7 @@ ip -6 route add fd01:c::1 dev minuteman
 def test_moved_from_dcos_l4lb_as_the_guide_says(machine):
     """What dcos-l4lb leaves behind stands in vipd's way until it is taken away. dcos-net itself stays."""
     def move():
-        follow(machine, "start/migration.md", "The change, node by node")
+        follow(machine, MIGRATE_PAGE, "Take over")
         wait_until(lambda: vip_answers(machine), "vipd has taken over", PATIENCE)
         wait_in_step(machine)
         assert "dcos" not in machine.run("ipset list -n").stdout
@@ -415,13 +428,13 @@ def test_moved_from_dcos_l4lb_as_the_guide_says(machine):
     machine.run("systemctl daemon-reload; systemctl start dcos-net")
     follow(machine, "start/migration.md", "Before: look, without touching")
     assert machine.node.services() == {"tcp 1.2.3.4:5000": {}}, "vipd has touched nothing"
-    *_, (compare, _) = guide("start/migration.md", "Before: look, without touching")
+    [(compare, _)] = guide(MIGRATE_PAGE, "Compare")
     dcos_dns = "getent() { [ $2 = web.marathon.l4lb.thisdcos.directory ] && echo 11.225.36.193; }; "
     assert machine.run(dcos_dns + compare).stdout == ""
     other = machine.run("getent() { echo 11.0.0.1; }; " + compare).stdout
     assert re.fullmatch(r"web\.marathon\.l4lb\.thisdcos\.directory: vipd has 11[.0-9]+\n", other)
     move()
-    follow(machine, "start/migration.md", "Back")
+    follow(machine, MIGRATE_PAGE, "Go back")
     assert machine.node.services() == {"tcp 1.2.3.4:5000": {}}, "dcos-l4lb has the kernel again"
     move()
     machine.run("systemctl stop dcos-net; rm -r /etc/systemd/system/dcos-net.service /opt/mesosphere; "
