@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Notices that the programs of this host no longer get the addresses of VIPs. */
+/*
+ * Notices that the programs of this host no longer get the addresses of VIPs.
+ *
+ * It looks up the name of vipd's name server through glibc: when the first VIP with a name appears, when resolv.conf or
+ * nsswitch.conf changes, after a registration with systemd-resolved, and at regular times. It also reads /etc/hosts.
+ * Failures are a problem only after a look-up has worked, because a host may never use names.
+ */
 #include <systemd/sd-event.h>
 
 #include "agent/dns/dns.h"

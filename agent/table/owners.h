@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Who may have an address. A cluster's tasks belong to many people, and any label can name any address, so each
- * address has one owner at a time. docs/reference/options.md has the rules in the words of an operator. In short, the first of
+ * address has one owner at a time. docs/reference/names.md has the rules in the words of an operator. In short, the first of
  * these that applies decides:
  *
  *   1. Addresses of nodes (masters, members of the overlay, agents) are nobody's. What the operator's own rules name

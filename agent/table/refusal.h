@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Why a VIP, or some backends of it, are not programmed. docs/reference/options.md has the rules. */
+/* Why a VIP, or some backends of it, are not programmed. docs/reference/names.md has the rules. */
 
 enum refusal {
 	REFUSAL_NONE,

@@ -61,7 +61,7 @@ for doc in documents:
 
 # The references have every key of a pool, and every label that vipd reads.
 for source, pattern, page in [("pool/pool.c", r'\{"(\w+)", FIELD_', "reference/pool-keys.md"),
-                              ("labels/labels.c", r'\{"([A-Z_]+)", [a-z]', "reference/pool-keys.md")]:
+                              ("labels/labels.c", r'\{"([A-Z_]+)", [a-z]', "reference/labels.md")]:
     named = set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", (root / "docs" / page).read_text()))))
     keys = set(re.findall(pattern, (root / "agent" / "ingress" / source).read_text()))
     problems.extend(f"docs/{page}: {key} is missing" for key in sorted(keys - named))

@@ -317,6 +317,6 @@ TRAPS = [
 ]
 
 SETS = COMMON + TRAPS
-# Traefik 3 takes these for mistakes, and vipd serves them on purpose (docs/reference/pool-keys.md).
-# They restrict nothing.
+# Traefik 3 takes these for mistakes, and vipd serves them on purpose.
+# They restrict nothing. vipd accepts Host(`a`, `b`), and reads each container's labels separately.
 LENIENT = {"comma", "samerouter", "twice"}

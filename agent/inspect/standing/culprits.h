@@ -3,6 +3,11 @@
 /*
  * The culprits of a fault are the hosts on which its cause lies. Every node sees that a VIP or a
  * site is down, but the dashboard marks only the culprits. This module is pure.
+ *
+ * - A backend has crashed, hangs, fails its check or answers only with errors: the backend's host.
+ * - HAProxy does not run, cannot connect to a working backend, or lacks a certificate or its address: that public node.
+ * - This node is cut off, cannot reach a backend, or cannot program its kernel: this node.
+ * - A backend is drained or withdrawn: no host.
  */
 #include "agent/base/node.h"
 

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Keeps the services of a container that has crashed, until another instance has replaced it. Pure. */
+/*
+ * Keeps the services of a container that has crashed, until another instance has replaced it. They get no connections,
+ * because their ports may be another program's by then. Pure.
+ *
+ * Only an event tells a stop from a crash, and Docker keeps its last 256 events. If vipd was stopped during `docker stop`
+ * and that event is gone, a status such as 137 counts as a crash. So does a restart of Docker that kills a container.
+ */
 #include "agent/sources/local/tags.h"
 
 /* Adds the services that the last reading had of the container `id` as OFFERED_CRASHED, except those that are replaced.

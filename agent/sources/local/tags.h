@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * What the tags of Nomad and Consul and the labels of containers mean (docs/reference/options.md). Tenants write them, so a tag cannot
+ * What the tags of Nomad and Consul and the labels of containers mean (docs/reference/tags.md). Tenants write them, so a tag cannot
  * name an address or a command, and a mistake concerns only its own service. Pure.
  */
 #include "agent/sources/local/driver.h"
