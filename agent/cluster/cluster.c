@@ -11,15 +11,16 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/cluster/contacts.h"
-#include "agent/cluster/home_file.h"
 #include "agent/cluster/members_file.h"
+#include "agent/cluster/node_log.h"
+#include "agent/cluster/own_address.h"
+#include "agent/cluster/roll_call.h"
+#include "agent/cluster/seeds.h"
 
 /* The members are written again after so many gaps (members_file.h) without a change. */
 #define REMEMBER_GAPS 300
 /* A node that has met nobody for so long has stopped waiting for them (PRIMARY_WAIT). */
 #define SETTLED_ALONE (30 * NSEC_PER_SEC)
-/* So many of them are tried to find this node's address. */
-#define MEMBER_HINTS_MAX 256
 /* How long a node that returns for the second time in a row is held, which makes its backends weak: longer than a rebooting switch
  * takes. It doubles with each return up to HOLD_MAX. One return is forgiven per HOLD_MAX. */
 #define HOLD (5 * NSEC_PER_SEC)
@@ -30,8 +31,6 @@
 #define RETRY (5 * NSEC_PER_SEC)
 /* A node that is refused again so soon after a new start under the same id has a twin. */
 #define TWIN_WITHIN (60 * NSEC_PER_SEC)
-/* Changes of nodes that are logged by name per second. Of the others the log has only the number. */
-#define LOGGED_PER_SECOND 10
 
 struct cluster {
 	sd_event *loop;
@@ -42,21 +41,17 @@ struct cluster {
 	struct overlay *overlay;
 	struct liveness *liveness;
 	char *off;
-	struct ip_addr address, address6; /* of the overlay */
-	struct overlay_route route;
 	sd_event_source *tick, *remember, *retry, *join_over, *renew;
 	struct joining joining;
 	struct contacts contacts;
 	struct members_file *members;
-	struct state_file *identity_file, *home_file;
+	struct roll_call roll_call;
+	struct seeds seeds;
+	struct own_address own;
+	struct state_file *identity_file;
 	nsec_t remembered_at;
-	bool counted;              /* these two are up to date */
-	size_t n_others, n_missed; /* as cluster_count_remembered() says */
 	bool has_forgotten; /* a member, for an operator */
-	size_t n_agents;
-	struct gossip_addr *agents; /* of Mesos; sorted */
-	nsec_t log_second;
-	size_t n_logged;
+	struct node_log log;
 	struct identity next; /* what the next start of the overlay continues */
 	nsec_t renewed;       /* when it last started anew because it was refused; 0: never */
 	nsec_t conflict;      /* when that last did not help; 0: never */
@@ -153,7 +148,7 @@ static char *state_path(const struct cluster *c, const char *name)
 	return xasprintf("%s/%s", c->config->state_dir, name);
 }
 
-/* --- what the overlay says ------------------------------------------------- */
+/* --- healths --------------------------------------------------------------- */
 
 static void judged(struct cluster *c, bool changed, nsec_t since)
 {
@@ -171,100 +166,6 @@ static int on_tick(sd_event_source *s, uint64_t usec, void *userdata)
 		liveness_postpone(c->liveness, now);
 	judged(c, liveness_tick(c->liveness, now), now);
 	return 0;
-}
-
-/* Whether to log another change of a node: a rack that goes down should not fill the log. */
-static bool may_log(struct cluster *c)
-{
-	nsec_t second = now_ns() / NSEC_PER_SEC;
-
-	if (second != c->log_second) {
-		if (c->n_logged > LOGGED_PER_SECOND)
-			log_notice("overlay: %zu more changes of nodes within that second",
-				c->n_logged - LOGGED_PER_SECOND);
-		c->log_second = second;
-		c->n_logged = 0;
-	}
-	return ++c->n_logged <= LOGGED_PER_SECOND;
-}
-
-/* "10.0.0.1", or "10.0.0.1 (id ...)" if another node has that address, too: an old id of the same machine. */
-#define NODE_STRLEN (IP_ADDR_STRLEN + 24)
-
-static const char *name_node(
-	const struct cluster *c, const struct overlay_node *n, char buf[static NODE_STRLEN])
-{
-	const struct overlay_node *other;
-	char address[IP_ADDR_STRLEN];
-
-	if (!n || !n->n_addresses)
-		return "?";
-	ip_addr_format(&n->addresses[0], address);
-	other = liveness_find(c->liveness, &n->addresses[0]);
-	if (other && other->id != n->id)
-		snprintf(buf, NODE_STRLEN, "%s (id %016llx)", address, (unsigned long long)n->id);
-	else
-		snprintf(buf, NODE_STRLEN, "%s", address);
-	return buf;
-}
-
-static double seconds_since(nsec_t when)
-{
-	nsec_t now = now_ns();
-
-	return when && now > when ? (double)(now - when) / (double)NSEC_PER_SEC : 0.0;
-}
-
-static void log_up_again(
-	const struct cluster *c, const struct overlay_node *n, const char *name, nsec_t since)
-{
-	const struct node_health *h =
-		n->n_addresses ? liveness_health(c->liveness, &n->addresses[0]) : NULL;
-	nsec_t now = now_ns();
-
-	if (h && h->until > now)
-		log_notice(
-			"overlay: node %s is up again, after %.1f s; it went down %u times: held "
-			"down for %.0f s",
-			name, seconds_since(since), h->n_flaps,
-			(double)(h->until - now) / (double)NSEC_PER_SEC);
-	else
-		log_notice(
-			"overlay: node %s is up again, after %.1f s", name, seconds_since(since));
-}
-
-/* Names the node that found this one down, so that a node with a problem of its own shows. */
-static void log_down(const struct cluster *c, const struct overlay_node *n, const char *name)
-{
-	char buf[NODE_STRLEN];
-	const char *accuser = n->accuser == c->id
-				      ? "this node"
-				      : name_node(c, liveness_get(c->liveness, n->accuser), buf);
-
-	log_notice("overlay: node %s is down: no answer from its vipd and its host%s%s, for %.2f s",
-		name, n->accuser ? ", tested by " : "", n->accuser ? accuser : "",
-		seconds_since(n->missed ? n->missed : n->silent));
-}
-
-static void log_status(const struct cluster *c, const struct overlay_node *n, nsec_t since)
-{
-	char buf[NODE_STRLEN];
-	const char *name = name_node(c, n, buf), *status = gossip_status_name(n->status);
-
-	if (n->status == GOSSIP_STATUS_DOWN && n->leaving)
-		log_notice("overlay: node %s has shut down%s", name, n->for_good ? " for good" : "");
-	else if (liveness_is_earlier_id(c->liveness, n))
-		log_notice("overlay: node %s is %s: a later id has its address", name, status);
-	else if (n->status == GOSSIP_STATUS_DOWN && !n->left)
-		log_down(c, n, name);
-	else if (liveness_only_host_answers(n->status) && !n->leaving)
-		log_notice("overlay: node %s is %s: vipd %s, %s", name, status,
-			n->status == GOSSIP_STATUS_AGENTLESS ? "does not run" : "does not answer",
-			liveness_host_text(n));
-	else if (n->status == GOSSIP_STATUS_UP && since)
-		log_up_again(c, n, name, since);
-	else
-		log_notice("overlay: node %s is %s", name, status);
 }
 
 /* --- who has a master ------------------------------------------------------ */
@@ -294,6 +195,8 @@ struct ip_addr cluster_master_address(const struct cluster *c, uint64_t id)
 	return n && n->master && n->n_addresses ? n->addresses[0] : (struct ip_addr){0};
 }
 
+/* --- this node in the overlay ---------------------------------------------- */
+
 uint16_t cluster_port(const struct cluster *c)
 {
 	return (uint16_t)c->config->overlay_port;
@@ -315,20 +218,11 @@ void cluster_send(struct cluster *c, const struct peer_message *message)
 		overlay_send(c->overlay, message);
 }
 
+/* --- the overlay's handlers ------------------------------------------------ */
+
 static nsec_t remember_gap(const struct cluster *c)
 {
 	return members_file_gap(c->members, liveness_count_all(c->liveness));
-}
-
-/* Before liveness takes the node. While thousands arrive after a start, each must not cause a new count. */
-static void count_arrival(struct cluster *c, const struct overlay_node *node)
-{
-	struct overlay_node n = *node;
-
-	n.n_addresses = addresses_sort(n.addresses, n.n_addresses);
-	for (const struct ip_addr *a = n.addresses; a < n.addresses + n.n_addresses; a++)
-		if (c->counted && !node_owns(c->node, a) && !liveness_find(c->liveness, a))
-			c->n_missed -= members_file_count(c->members, a);
 }
 
 static void remember_soon(struct cluster *c)
@@ -336,32 +230,10 @@ static void remember_soon(struct cluster *c)
 	timer_at(c->remember, c->remembered_at + remember_gap(c));
 }
 
-static int cmp_agent(const void *agent, const void *address)
-{
-	struct ip_addr a = overlay_ip(agent);
-
-	return ip_addr_cmp(&a, address);
-}
-
 /* While Mesos lists an agent, the kernel at its address is no stranger's, however long it was away. */
 static void vouch_for_agent(const struct cluster *c, const struct overlay_node *node)
 {
-	bool is_agent = false;
-
-	for (size_t i = 0; i < node->n_addresses && !is_agent; i++)
-		is_agent = array_find(
-			c->agents, c->n_agents, sizeof(*c->agents), &node->addresses[i], cmp_agent);
-	overlay_vouch(c->overlay, node->id, is_agent);
-}
-
-static void note_left(struct cluster *c, const struct overlay_node *node)
-{
-	char buf[NODE_STRLEN];
-
-	vouch_for_agent(c, node);
-	if (node->status == GOSSIP_STATUS_DOWN && may_log(c))
-		log_notice("overlay: node %s has left: only its own vipd brings its services back",
-			name_node(c, node, buf));
+	overlay_vouch(c->overlay, node->id, seeds_is_agent(&c->seeds, node));
 }
 
 static void on_node(void *userdata, const struct overlay_node *node)
@@ -380,9 +252,10 @@ static void on_node(void *userdata, const struct overlay_node *node)
 	bool moved = readdressed || leaves || (known && known->incarnation != node->incarnation);
 	bool changed;
 
-	c->counted &= !readdressed;
+	if (readdressed)
+		roll_call_reset(&c->roll_call);
 	if (!known)
-		count_arrival(c, node);
+		roll_call_arrive(&c->roll_call, node);
 	changed = liveness_node(c->liveness, node, now_ns());
 	c->joining.joined |= node->status == GOSSIP_STATUS_UP;
 	if (before == GOSSIP_STATUS_UP || node->status == GOSSIP_STATUS_UP)
@@ -390,27 +263,25 @@ static void on_node(void *userdata, const struct overlay_node *node)
 	if (is_new || leaves)
 		remember_soon(c);
 	if (before != node->status) {
-		if (may_log(c))
-			log_status(c, node, silent);
+		node_log_status(&c->log, node, silent, c->id);
 		TELL(c, status, node, before, silent);
 	} else if (moved || !known) {
 		TELL(c, moved, node);
 	}
-	if (node->left && !had_left)
-		note_left(c, node);
+	if (node->left && !had_left) {
+		vouch_for_agent(c, node);
+		node_log_left(&c->log, node);
+	}
 	judged(c, changed, node->told);
 }
 
 static void on_forgotten(void *userdata, uint64_t id)
 {
 	struct cluster *c = userdata;
-	const struct overlay_node *n = liveness_get(c->liveness, id);
-	char buf[NODE_STRLEN];
 	nsec_t now = now_ns();
 
-	if (n && !n->for_good && may_log(c))
-		log_notice("overlay: node %s is no member any more", name_node(c, n, buf));
-	c->counted = false;
+	node_log_forgotten(&c->log, id);
+	roll_call_reset(&c->roll_call);
 	judged(c, liveness_forgotten(c->liveness, id, now), now);
 	TELL(c, forgotten, id);
 	remember_soon(c);
@@ -526,72 +397,18 @@ static void on_neighbours(void *userdata, const uint64_t *ids, size_t n)
 	TELL(c, neighbours, ids, n);
 }
 
-/* --- whom to join through -------------------------------------------------- */
-
-static void add_contact(struct overlay_view *v, const struct gossip_addr *a)
-{
-	for (size_t i = 0; i < v->n_contacts; i++)
-		if (gossip_addr_equal(&v->contacts[i], a))
-			return;
-	if (v->n_contacts < GOSSIP_CONTACTS_MAX)
-		v->contacts[v->n_contacts++] = *a;
-}
-
-/* Some of a list, at random, so that the nodes of a cluster do not all ask the same. */
-static void add_some(struct overlay_view *v, const struct gossip_addr *list, size_t n, size_t some)
-{
-	for (size_t i = 0; i < some && n > 0; i++)
-		add_contact(v, &list[randombytes_uniform((uint32_t)n)]);
-}
-
-/* Masters are contacts and witnesses, except the one on this node: its answer proves nothing about this node's path. */
-static void add_masters(const struct cluster *c, struct overlay_view *v)
-{
-	for (char **m = c->config->masters; m && *m; m++) {
-		struct ip_addr ip = config_master_address(*m);
-		struct gossip_addr a = overlay_address(&ip, (uint16_t)c->config->overlay_port);
-
-		if (!ip.family || node_owns(c->node, &ip)) /* no family: it is a name */
-			continue;
-		add_contact(v, &a);
-		if (v->n_witnesses < GOSSIP_WITNESSES_MAX)
-			v->witnesses[v->n_witnesses++] = a;
-	}
-}
-
-/* The addresses that others may know this node by; the main ones first. */
-static void add_own(const struct node *n, struct overlay_view *v)
-{
-	if (n->address.family)
-		v->own[v->n_own++] = n->address;
-	if (n->address6.family)
-		v->own[v->n_own++] = n->address6;
-	for (size_t i = 0; i < n->n_own && v->n_own < OVERLAY_ADDRESSES_MAX; i++)
-		if (node_is_usable(&n->own[i]) && ip_addr_cmp(&n->own[i], &n->address) != 0 &&
-			ip_addr_cmp(&n->own[i], &n->address6) != 0)
-			v->own[v->n_own++] = n->own[i];
-}
+/* --- what the overlay is told ----------------------------------------------- */
 
 static struct overlay_view make_view(const struct cluster *c)
 {
-	struct overlay_view v = {.master = c->master, .leaving = c->leaving, .route = c->route};
-	size_t n_remembered;
-	const struct gossip_addr *remembered = members_file_list(c->members, &n_remembered);
+	struct overlay_view v = {.master = c->master, .leaving = c->leaving};
 
 	v.for_good = c->leaving && c->config->leave_on_shutdown;
-	add_own(c->node, &v);
+	own_address_fill_view(&c->own, c->node, &v);
 	if (gethostname(v.name, sizeof(v.name)) < 0)
 		*v.name = '\0';
 	liveness_set_own_name(c->liveness, v.name);
-	for (size_t i = 0; i < c->contacts.n; i++) {
-		const struct endpoint *e = &c->contacts.list[i];
-		struct gossip_addr a = overlay_address(&e->address, e->port);
-
-		add_contact(&v, &a);
-	}
-	add_masters(c, &v);
-	add_some(&v, remembered, n_remembered, 16);
-	add_some(&v, c->agents, c->n_agents, GOSSIP_CONTACTS_MAX);
+	seeds_fill_view(&c->seeds, &v);
 	return v;
 }
 
@@ -603,15 +420,6 @@ static void update_view(struct cluster *c)
 		return;
 	v = make_view(c);
 	overlay_set_view(c->overlay, &v);
-}
-
-static bool same_addresses(
-	const struct gossip_addr *a, size_t n_a, const struct gossip_addr *b, size_t n_b)
-{
-	for (size_t i = 0; n_a == n_b && i < n_a; i++)
-		if (!gossip_addr_equal(&a[i], &b[i]))
-			return false;
-	return n_a == n_b;
 }
 
 static bool has_backend_on(const void *table, const struct ip_addr *agent)
@@ -626,22 +434,10 @@ static bool has_backend_on(const void *table, const struct ip_addr *agent)
 
 void cluster_set_table(struct cluster *c, const struct vip_table *table)
 {
-	struct gossip_addr *fresh = xcalloc(table->n_agents, sizeof(*fresh));
-	size_t n = 0;
-
 	liveness_release(c->liveness, has_backend_on, table);
 	timer_at(c->tick, liveness_deadline(c->liveness));
-	for (size_t i = 0; i < table->n_agents; i++)
-		if (!node_owns(c->node, &table->agents[i]))
-			fresh[n++] = overlay_address(
-				&table->agents[i], (uint16_t)c->config->overlay_port);
-	if (same_addresses(fresh, n, c->agents, c->n_agents)) {
-		free(fresh);
+	if (!seeds_set_agents(&c->seeds, table))
 		return;
-	}
-	free(c->agents);
-	c->agents = fresh;
-	c->n_agents = n;
 	update_view(c);
 	for (const struct overlay_node *m = NULL; (m = liveness_next(c->liveness, m));)
 		if (m->left)
@@ -649,25 +445,6 @@ void cluster_set_table(struct cluster *c, const struct vip_table *table)
 }
 
 /* --- joining, and members remembered across restarts ------------------------ */
-
-static bool has_peers(const struct cluster *c)
-{
-	size_t n;
-	const struct gossip_addr *remembered = members_file_list(c->members, &n);
-
-	if (c->contacts.unresolved)
-		return true;
-	for (size_t i = 0; i < c->contacts.n; i++)
-		if (!node_owns(c->node, &c->contacts.list[i].address))
-			return true;
-	for (size_t i = 0; i < n; i++) {
-		struct ip_addr a = overlay_ip(&remembered[i]);
-
-		if (!node_owns(c->node, &a))
-			return true;
-	}
-	return false;
-}
 
 static void begin_joining(struct cluster *c)
 {
@@ -683,8 +460,8 @@ static void update_peers(struct cluster *c)
 {
 	bool before = c->joining.has_peers;
 
-	c->counted = false;
-	c->joining.has_peers = has_peers(c);
+	roll_call_reset(&c->roll_call);
+	c->joining.has_peers = seeds_have_peers(&c->seeds);
 	if (c->joining.has_peers && !before)
 		begin_joining(c);
 }
@@ -703,40 +480,17 @@ bool cluster_awaits_missed(const struct cluster *c)
 
 bool cluster_next_missed(const struct cluster *c, size_t *at, struct ip_addr *ret)
 {
-	size_t n;
-	const struct gossip_addr *remembered = members_file_list(c->members, &n);
-
-	while (*at < n) {
-		*ret = overlay_ip(&remembered[(*at)++]);
-		if (!node_owns(c->node, ret) && !liveness_find(c->liveness, ret))
-			return true;
-	}
-	return false;
-}
-
-static void count_remembered(struct cluster *c)
-{
-	size_t n;
-	const struct gossip_addr *remembered = members_file_list(c->members, &n);
-
-	c->counted = true;
-	c->n_others = c->n_missed = 0;
-	for (size_t i = 0; i < n; i++) {
-		struct ip_addr a = overlay_ip(&remembered[i]);
-
-		if (node_owns(c->node, &a))
-			continue;
-		c->n_others++;
-		c->n_missed += !liveness_find(c->liveness, &a);
-	}
+	return roll_call_next_missed(&c->roll_call, at, ret);
 }
 
 size_t cluster_count_remembered(struct cluster *c, size_t *ret_n_missed)
 {
-	if (!c->counted)
-		count_remembered(c);
-	*ret_n_missed = c->n_missed;
-	return c->n_others;
+	return roll_call_count(&c->roll_call, ret_n_missed);
+}
+
+size_t cluster_count_departed(const struct cluster *c, bool recalled)
+{
+	return roll_call_count_departed(&c->roll_call, recalled);
 }
 
 bool cluster_has_lost_all(const struct cluster *c)
@@ -752,22 +506,6 @@ bool cluster_is_outdated(struct cluster *c)
 	return !c->joining.joined && cluster_count_remembered(c, &n_missed) > 0 &&
 	       members_file_silence(c->members) >
 		       (c->config->forget_after + REMEMBER_GAPS * remember_gap(c)) / NSEC_PER_SEC;
-}
-
-size_t cluster_count_departed(const struct cluster *c, bool recalled)
-{
-	size_t n, n_departed = 0;
-	const struct gossip_addr *remembered = members_file_list(c->members, &n);
-
-	for (size_t i = 0; i < n; i++) {
-		struct ip_addr a = overlay_ip(&remembered[i]);
-		const struct overlay_node *node = liveness_find(c->liveness, &a);
-
-		if (!node_owns(c->node, &a))
-			n_departed += node ? (node->leaving || node->left) && node->status != GOSSIP_STATUS_UP
-					   : recalled && members_file_has_left(c->members, i);
-	}
-	return n_departed;
 }
 
 struct join_cause cluster_join_cause(struct cluster *c)
@@ -803,7 +541,7 @@ static int on_join_over(sd_event_source *s, uint64_t usec, void *userdata)
 	struct cluster *c = userdata;
 	AUTO_FREE char *cause = NULL;
 
-	if (c->joining.joined || !(c->joining.has_peers || (c->overlay && c->n_agents)))
+	if (c->joining.joined || !(c->joining.has_peers || (c->overlay && c->seeds.n_agents)))
 		return 0;
 	if (now_ns() < joining_deadline(&c->joining)) {
 		struct overlay_snapshot *snapshot = cluster_snapshot(c);
@@ -938,8 +676,7 @@ static int open_overlay(struct cluster *c, const struct keys *keys)
 	}
 	c->id = options.identity.id;
 	c->incarnation = options.identity.incarnation;
-	c->address = c->node->address;
-	c->address6 = c->node->address6;
+	own_address_use(&c->own, c->node);
 	free(STEAL(c->off));
 	c->has_forgotten = false;
 	c->joining.off = OVERLAY_ON;
@@ -1001,7 +738,7 @@ static void rejoin(struct cluster *c)
 	save_remembered(c);
 	c->overlay = overlay_free(c->overlay);
 	/* As after a restart, no node is down until the overlay says so. */
-	c->counted = false;
+	roll_call_reset(&c->roll_call);
 	liveness_reset(c->liveness, &health);
 	judged(c, true, now_ns());
 	try_open(c);
@@ -1037,7 +774,10 @@ struct cluster *cluster_new(sd_event *loop, const struct config *config, const s
 	liveness_set_own(c->liveness, node);
 	c->members = members_file_new(path);
 	c->identity_file = state_file_new(&identity_format, identity);
-	c->home_file = home_file_new(config->state_dir);
+	c->log = (struct node_log){c->liveness};
+	c->roll_call = (struct roll_call){c->members, node, c->liveness};
+	c->seeds = (struct seeds){config, node, &c->contacts, c->members};
+	own_address_init(&c->own, config, &c->contacts, c->members);
 	c->tick = loop_timer(loop, on_tick, c);
 	c->retry = loop_timer(loop, on_retry, c);
 	c->remember = loop_timer(loop, on_remember, c);
@@ -1049,76 +789,13 @@ struct cluster *cluster_new(sd_event *loop, const struct config *config, const s
 
 /* --- this node's address ---------------------------------------------------- */
 
-/* Masters decide. Then a contact that is this node, because the others call it there; then the other contacts; then
- * the members of the last run, which need no look-up. As node_update(). */
-static int find_node(const struct cluster *c, struct node *node)
-{
-	const struct contacts *given = &c->contacts;
-	struct node_hints hints = {
-		c->config->node_address, c->config->node_address6, (uint16_t)c->config->mtu};
-	size_t n_members;
-	const struct gossip_addr *members = members_file_list(c->members, &n_members);
-	AUTO_FREE struct ip_addr *list = NULL;
-	const struct node_home home = node->home;
-	int r;
-
-	for (size_t i = 0; i < given->n_masters; i++)
-		*ARRAY_ADD(list, hints.n_toward) = given->masters[i];
-	for (int own = 1; own >= 0; own--)
-		for (size_t i = 0; i < given->n; i++)
-			if (node_owns(node, &given->list[i].address) == own)
-				*ARRAY_ADD(list, hints.n_toward) = given->list[i].address;
-	for (size_t i = 0; i < n_members && i < MEMBER_HINTS_MAX; i++)
-		*ARRAY_ADD(list, hints.n_toward) = overlay_ip(&members[i]);
-	hints.toward = list;
-	hints.is_member = true;
-	hints.public_link = *c->config->close_public.link ? c->config->close_public.link : NULL;
-	hints.n_masters = given->n_masters;
-	r = node_refresh(node, &hints);
-	home_file_update(c->home_file, &home, &node->home);
-	return r;
-}
-
-/* A first start before the private link is up finds the public address. The cluster must not learn that one, in the seconds between the
- * link's arrival and the next look at the routes. True: the overlay needs a new view. */
-static bool note_route(struct cluster *c)
-{
-	const struct node *n = c->node;
-	const struct overlay_route before = c->route;
-
-	c->route = (struct overlay_route){0};
-	if (!c->joining.joined && !node_owns(n, &n->toward) &&
-		(n->toward.family == AF_INET ? n->choice : n->choice6) != NODE_FIXED)
-		c->route = (struct overlay_route){n->toward, n->toward_source};
-	return !ip_addr_equal(&before.to, &c->route.to) ||
-	       !ip_addr_equal(&before.source, &c->route.source);
-}
-
 void cluster_start(struct cluster *c, struct node *node)
 {
 	contacts_update(&c->contacts, c->config);
-	node_update(node, &(struct node_hints){0}); /* only for node_owns() */
-	node->address = node->address6 = (struct ip_addr){0};
-	node->home = home_file_read(c->home_file);
-	find_node(c, node);
-	note_route(c);
+	own_address_start(&c->own, node);
+	(void)own_address_note_route(&c->own, node, c->joining.joined);
 	update_peers(c);
 	try_open(c);
-}
-
-/* Whether the overlay has to give up the address `used` of one family for `fresh`. It keeps one that still exists,
- * unless the cluster is reached from the other, or nobody has been met: an IPv6 host may prefer a new one every day. */
-static bool must_move(
-	const struct cluster *c, const struct ip_addr *used, const struct ip_addr *fresh)
-{
-	if (!fresh->family) /* it was a container bridge's, until a contact's name resolved to IPv6 */
-		return used->family == AF_INET && node_owns(c->node, used) &&
-		       c->node->toward.family == AF_INET6;
-	if (ip_addr_equal(used, fresh))
-		return false;
-	return (used->family && !node_owns(c->node, used)) || !c->joining.joined ||
-	       (fresh->family == c->node->toward.family &&
-		       (fresh->family == AF_INET || !used->family));
 }
 
 static void node_changed(struct cluster *c)
@@ -1127,8 +804,7 @@ static void node_changed(struct cluster *c)
 		timer_at(c->retry, 0);
 		return;
 	}
-	if (!must_move(c, &c->address, &c->node->address) &&
-		!must_move(c, &c->address6, &c->node->address6)) {
+	if (!own_address_must_move(&c->own, c->node, c->joining.joined)) {
 		update_view(c);
 		return;
 	}
@@ -1141,8 +817,8 @@ static void node_changed(struct cluster *c)
 bool cluster_refresh_node(struct cluster *c, struct node *node)
 {
 	bool other_contacts = contacts_update(&c->contacts, c->config);
-	bool changed = find_node(c, node) > 0;
-	bool other_route = note_route(c);
+	bool changed = own_address_refresh(&c->own, node);
+	bool other_route = own_address_note_route(&c->own, node, c->joining.joined);
 
 	update_peers(c);
 	if (changed)
@@ -1213,9 +889,9 @@ struct cluster *cluster_free(struct cluster *c)
 	free(c->off);
 	members_file_free(c->members);
 	state_file_free(c->identity_file);
-	state_file_free(c->home_file);
+	own_address_done(&c->own);
 	contacts_done(&c->contacts);
-	free(c->agents);
+	seeds_done(&c->seeds);
 	free(c);
 	return NULL;
 }
