@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A site of `vipctl expose` and the real Caddy stand in front of the same application, and get the same requests.
-No answer is expected here: Caddy gives it. Each kind of request for which they differ has a row in
-docs/reference/ingress.md."""
+No answer is expected here: Caddy gives it. Each kind of request for which they differ is in DIFFERENCES.
+docs/reference/ingress.md names those that matter to users."""
 import contextlib
 import json
 import re
@@ -9,12 +9,12 @@ import time
 
 import pytest
 import sites as world
-from cluster import REPO, wait_until
+from cluster import wait_until
 from sites import SHOP
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(not world.CADDY, reason="tests/lib/get_program caddy finds none")]
 RPC = "rpc.example.com"
-# What belongs to one connection; and what the table's row "any request" names.
+# What belongs to one connection; and what only one of the two adds to every request or answer.
 OF_THE_HOP = {"connection", "transfer-encoding", "content-length", "keep-alive"}
 ALWAYS = {"via", "server", "date", "alt-svc", "accept-encoding", "x-forwarded-port"}
 H1, H2, POST = "--http1.1", "--http2", ("-d", "order")
@@ -173,11 +173,45 @@ KINDS = {
     "a POST after a restart": lambda p: p.restart(*POST),
     "an application that is down": lambda p: p.restart(down=True),
 }
+# From Caddy 2.11 with a plain `reverse_proxy`.
+DIFFERENCES = {
+    # Caddy: an empty 200. vipd: served. It is the same name.
+    "a name with a final dot",
+    # Caddy: an empty 200; by HTTPS the TLS handshake fails. vipd: 404; by HTTPS with the node's self-signed
+    # certificate. Load balancers' health checks send no host name.
+    "an unknown name",
+    # Caddy: 400. vipd: 404. The request matches no site.
+    "a request without `Host`",
+    # Caddy: passes only its path on. vipd: passes the whole URL on. A server has to accept both.
+    "an absolute URL",
+    # Caddy: refused. vipd: passed on, unless the host name has sites for paths. The application may have a use for it.
+    "a `%` without digits",
+    # Caddy: up to 1 MB. vipd: 400 beyond 32 kB or 250 lines. HAProxy's buffers have a fixed size.
+    "very large headers",
+    # Caddy: passed on. vipd: removed. Many applications believe them.
+    "`X-Real-IP`, `Forwarded` and the like",
+    # Caddy: removed. vipd: passed on. HAProxy cannot remove such a header. It comes from the client anyway.
+    "a header that `Connection` names",
+    # Caddy: mostly sends 100 twice. vipd: sends only the application's 100.
+    "an upload after 100 Continue",
+    # Caddy: the client gets the status. vipd: often a broken connection instead, if HAProxy itself answers. HAProxy 2.6
+    # closes without reading the rest. HAProxy 3.4 does not have this fault.
+    "an upload that is redirected or refused unread",
+    # Caddy: goes on. vipd: if both share an HTTP/2 connection, it waits until the application reads more of the upload.
+    # HAProxy reads a connection in order.
+    "a request beside an upload that waits",
+    # Caddy: one try, and 502. vipd: three tries, on other backends if there are any. If all fail, usually 502. A GET is
+    # safe to repeat, so none fails in a restart.
+    "a GET whose application dies",
+    # Caddy: if a short answer breaks off, the client gets none of it. vipd: the client gets the first part, and an
+    # error. HAProxy does not wait for more.
+    "half an answer",
+    # Caddy: 502. vipd: 503. HAProxy knows that the application is down before it tries to connect.
+    "an application that is down",
+}
 
 
-def test_each_difference_is_in_the_manual():
-    table = (REPO / "docs/reference/ingress.md").read_text().split("## Differences from Caddy")[1].split("\n## ")[0]
-    rows = set(re.findall(r"^\| (.*?) \|", table, re.M)) - {"request", "---", "any request"}
+def test_each_difference_is_known():
     with world.started() as sites:
         host = sites.private
         sites.run_app("rpc", 9000, "grpc")
@@ -191,4 +225,4 @@ def test_each_difference_is_in_the_manual():
             if (ours := ask(Proxy(sites, sites.public))) != theirs:
                 differences[kind] = f"{kind}\n  Caddy: {str(theirs)[:600]}\n  pool:  {str(ours)[:600]}"
     print(f"{len(KINDS)} kinds of request, {len(differences)} differ", *differences.values(), sep="\n")
-    assert {kind.split(":")[0] for kind in differences} == rows
+    assert {kind.split(":")[0] for kind in differences} == DIFFERENCES

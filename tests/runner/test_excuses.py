@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The judge of the week excuses what its table says, and no more."""
+"""The judge of the week excuses what its comments say, and no more."""
 import pathlib
 import sys
 

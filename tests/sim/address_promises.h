@@ -1,6 +1,24 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The promises about a pool's address (docs/reference/ingress.md). They go by what is true in the world, not by the rules. */
+/*
+ * The promises about a pool's address. They go by what is true in the world, not by the rules.
+ *
+ * 1. Five seconds after all network faults have ended and all vipds have settled, exactly one node
+ *    has the address, if any has a rank. After a stopped or frozen vipd, add the time of the lease.
+ *    A floating address can take 2 s more. A node that has lost all others follows the rules for a
+ *    split (docs/reference/address.md).
+ * 2. The address leaves a node only in these cases: another node has a better rank; the node is
+ *    silent for the pause time; it loses its rank or its lease; a second node has the address, too;
+ *    or it is stranded, and another node asks for the address.
+ * 3. Two nodes that hear each other do not both have the address for more than 3 s.
+ * 4. A restart of vipd, a reload of HAProxy, and a node that joins or returns do not move the
+ *    address. Nor does a restart of the public router or switch, or a firewall that keeps all nodes
+ *    from the servers. The exception is a node that has a better rank than the holder.
+ * 5. If one node loses one network, and another node reaches a server, visitors are served again
+ *    within 20 s. If a firewall keeps one node from all servers, and another node runs the pool,
+ *    they are served within 40 s.
+ * 6. A stranded node does not run `address_command`, nor does one that is back after a long time.
+ */
 #include "tests/sim/address_world.h"
 
 enum true_rank { SERVES, LACKS_PORT, DRAINED, LEAVING, HANGS, NO_RANK };

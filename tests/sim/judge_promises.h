@@ -1,6 +1,24 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* The promises of docs/reference/backends.md, checked against what has really happened. It never looks at a backend's state. */
+/*
+ * The promises of the rules for backends, checked against what has really happened. It never looks
+ * at a backend's state.
+ *
+ * 1. A backup takes over, or a sticky client moves, only if the backend was closed, unhealthy or
+ *    drained, or silent for the pause time while another one answered.
+ * 2. vipd cuts a connection only if such a silence has lasted for `dead_confirm`, the backend's
+ *    host has shut down, or an operator has asked for it.
+ * 3. If another backend works, a backend that vipd sees failing gets no new connections after a
+ *    second. With a backup or `affinity`, that takes 4 s.
+ * 4. A backend that works and is reported gets connections within a second, unless it is weak or
+ *    its options keep it unused, as with a backup.
+ * 5. A restart of this node's vipd does not change which backends get connections.
+ * 6. If a backend with a check was closed or unhealthy, it must pass that check before it is used
+ *    again, as long as a good backend exists.
+ * 7. A VIP's verdict matches what its clients get.
+ *
+ * The simulator leaves out primaries, UDP, a boot of the watching node, and backends on that node.
+ */
 #include "judge_world.h"
 
 /* What has really happened to a backend. */

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""An ordinary week in a quarter of an hour: each failure of a client needs an excuse (docs/dev/failure-cases.md).
+"""An ordinary week in a quarter of an hour: each failure of a client needs an excuse (week/excuses.py).
 
 VIPD_SEED chooses the events, and VIPD_WEEK_MINUTES says for how long. The hosts begin with the last release, and are
 upgraded to this tree. With VIPD_WEEK_RELEASE they have that release before and after. VIPD_WEEK_EVENTS names

@@ -1,7 +1,25 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Which records of the week's clients are failures, and which of these have an excuse. Pure.
 
-docs/dev/failure-cases.md has the table of excuses. A record has "client", "kind", "service", "began" and "ended".
+Through a VIP, a client is never worse off than with a direct connection to a working backend, except in the cases of
+EXCUSES. A new connection has failed if it takes more than 5 s, or if the wrong backend answers. A sticky client also
+moves when its own host reboots.
+
+Nobody repeats a datagram, so each one that gets no answer needs an excuse. It counts as a new connection, with these
+differences:
+- A flow stays with a silent backend for up to 4 s. It may move only when a sticky client would, or when its task is
+  replaced. To IPVS, a new socket with the port of a recent one is the same flow.
+- After a power cut of under 3 s, a flow may stay until the host has booted.
+- When a VIP has a working backend again, datagrams may be lost for 2 s more, or for 4 s if it has a health check. That
+  holds for old flows, too.
+- A paused host loses its own datagrams. If a backend went while the client's host was away, the second or the 4 s begin
+  at that host's return.
+
+A Mesos task that fails its check counts as a stopped backend, but keeps its open connections. It may get new ones and
+datagrams for 4 s. A flow stays with it if it is the only one. An absent master, agent or scheduler is no excuse by
+itself. A deployment excuses only the open connections to the old tasks, and the moves of their clients.
+
+A record has "client", "kind", "service", "began" and "ended".
 It has "error" if it failed, and "backend", "backend_port", "answered_as", "role" and "peer" as far as they are known.
 The kind "datagram" is the only one of a new socket, and "flow" is one of a socket that stays. If that is lost,
 "backend" is the last one that answered, and "answered" says when. A question on an open connection has "due".
@@ -28,18 +46,50 @@ FLOW_EVERY = 1  # between two datagrams of a flow
 UDP_TRACKED = 300  # until IPVS forgets a flow
 RECORDED = 0.1  # from the end of an outage until the test has read the clock
 
+# The excuses, each with what may fail.
+#
+# An open connection, if a direct one to the same backend would be lost, too.
 DIRECT = "direct connection lost, too"
+# An answer that is late or never comes, while a direct request of that client to a working backend is as slow: it takes
+# at least 4.5 s, and at most 2 s less. A busy host excuses no refusal, no reset and no wrong backend.
 DIRECT_SLOW = "direct requests slow, too"
+# The open connections and UDP flows to a program that ends or hangs. After it ends, new connections for a second; none
+# if its host shuts down. If it hangs, new ones until you drain it or vipd notices.
 STOPPED = "backend stopped"
+# A new connection that began less than a second after its backend's host lost power, paused or was cut off. It waits,
+# as a direct one does. With a backup, affinity or a primary, or if all other backends are drained, the time is 4 s.
 SILENT = "backend fell silent"
+# New connections, while no backend of the VIP works. If their hosts are only silent, connections wait; a pool gives up
+# after some seconds. A health check, or a pool's `customCheck`, takes up to 4 s to see that a backend is back. A pool
+# without one takes a second, or 1.5 s with `expose --on`. Meanwhile a name may lack one address family, also after a
+# pause too short for a backup to take over. It stops resolving a minute after its last service is withdrawn.
 NO_BACKEND = "no backend"
+# The open connections to a host that has been silent for `dead_confirm`.
 LONG_SILENCE = "long silence"
+# The open connections to the former primary, and new ones for up to 4 s.
 PRIMARY = "new primary"
+# The connections through a pool's address when it moves to another host, and new ones for up to 4 s. If all its hosts
+# are off, that time begins when one is back. The same can happen when a split ends in which two hosts had the address.
 ADDRESS = "address moved"
+# New connections of a host that is cut off, until it has turned to a backend on its side. Look-ups on a paused host.
+# New connections to a backend that stopped while the client's host was away, for a second after its return. The same if
+# the backend stopped while the client's vipd was killed, restarted or upgraded: until the new vipd is ready, for at
+# most 6 s.
 CUT_OFF = "client cut off"
+# A new connection that waited for a silent host, if IPVS resizes its table of connections just as it passes this one to
+# another backend, and the test sees both entries. This is a rare fault of Linux since 7.1. To reproduce it without
+# vipd, make 63, 127 or 255 connections through IPVS in a new network namespace. Let one more wait for a silent
+# destination, and move that destination's weight to another. Its next SYN makes a second entry.
 TWO_ENTRIES = "two entries in IPVS"
+# New connections and datagrams for up to 7 s after a deployment has replaced all tasks of a VIP, if no vipd runs on the
+# leading master.
 POLLING = "nodes poll the master"
+# The connections to a task until its agent has registered again, if the master has called it unreachable, and its host
+# was silent for 10 s. Clients that have reached that host all along keep it.
 GIVEN_UP = "agent given up"
+# One datagram of a UDP flow, at the moment when a drain, a shutdown, a failed check or a deployment moves the flow.
+# IPVS moves flows only by deleting the destination, and then no longer translates an answer that is on its way. It can
+# also drop the flow's next datagram.
 FLOW_MOVED = "flow moved"
 EXCUSES = (DIRECT, DIRECT_SLOW, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES,
            POLLING, GIVEN_UP, FLOW_MOVED)
