@@ -6,6 +6,9 @@
  *
  * While vipd runs, the state file "running" has the id of this boot. A clean stop takes the id out. The id of another
  * boot means that the host went down, which says nothing about vipd.
+ *
+ * A crash is missed if the host reboots before the next vipd starts, or if the disk was full all
+ * along.
  */
 #include "agent/base/state_file.h"
 

@@ -4,6 +4,10 @@
  * Records the resources that vipd itself has lacked lately. A shortage says nothing about a backend or another node. So
  * code that meets one keeps its last result, notes the shortage here, and tries again. The list of problems shows it.
  * Any thread may call these functions.
+ *
+ * Three rules hold on a host that is short of something. A late answer is an answer. vipd's own
+ * shortage is no news about anybody else. vipd makes no shortage: it sizes what it has turned on.
+ * But a vipd that cannot start its threads ends, and systemd tries again.
  */
 #include <stdbool.h>
 

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Now and then each node tells the others its time in seconds since 1970, as the document "clock". The differences go
- * to liveness.h. They are only shown to people, and decide nothing. */
+/*
+ * Now and then each node tells the others its time in seconds since 1970, as the document "clock". The differences go
+ * to liveness.h. They are only shown to people, and decide nothing.
+ *
+ * In a large cluster, the others notice a wrong clock after about two seconds for each node.
+ */
 #include "agent/cluster/facts/facts.h"
 
 struct clocks {

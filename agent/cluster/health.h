@@ -9,6 +9,9 @@
  * A node that has often gone down recently is held when it returns, for a time that doubles with each return. Only a
  * return from an absence that the majority saw counts: else this node may have been the absent one. Pure: times are
  * arguments.
+ *
+ * A round trip of more than 2.25 s counts as a silence. A host that loses 20 to 80 % of its packets
+ * is declared down now and then.
  */
 #include "agent/base/util.h"
 #include "ipvs/model.h"

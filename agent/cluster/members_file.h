@@ -5,6 +5,9 @@
  * "10.0.0.1 61420", and more words may follow. The words "goodbye 1798000000" mean that the node had announced its
  * shutdown or had long been down, and was not back at that time (seconds since 1970). The file's modification time is
  * when this node last heard another member.
+ *
+ * Forgotten addresses are not stored. So if every vipd restarts in a split that has lasted for
+ * `forget_after`, only `contacts` can heal it.
  */
 #include "agent/cluster/liveness.h"
 

@@ -6,6 +6,10 @@
  * It looks up the name of vipd's name server through glibc: when the first VIP with a name appears, when resolv.conf or
  * nsswitch.conf changes, after a registration with systemd-resolved, and at regular times. It also reads /etc/hosts.
  * Failures are a problem only after a look-up has worked, because a host may never use names.
+ *
+ * It does not see look-ups that an overloaded or restarting resolver drops. A vipd that starts with
+ * a broken resolv.conf does not know that names have resolved before, so only `why` and `doctor`
+ * report that.
  */
 #include <systemd/sd-event.h>
 

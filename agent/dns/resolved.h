@@ -3,6 +3,10 @@
 /*
  * Makes systemd-resolved ask vipd for the names of VIPs, and for no others: vipd becomes the DNS server of its own
  * network interface. A global server would displace those of /etc/resolv.conf. The settings vanish with the interface.
+ *
+ * If systemd-resolved starts after a stop of 12 s or more on a host with IPv6, names of VIPs fail
+ * for up to 3 s. If another program deletes vipd0, the kernel refuses ff15::61 until the next boot,
+ * so the new interface gets 239.255.61.61.
  */
 #include <systemd/sd-event.h>
 

@@ -4,6 +4,14 @@
  * The addresses of pools that this node has, or should have. pool/rules.h decides which node should. This one takes an
  * address only if no other machine answers for it: so two nodes that cannot talk to each other do not both take it.
  * A provider's floating address cannot be asked for. Two nodes can have that, and the provider sends it to one.
+ *
+ * A node asks for the address until about 2 ms before it announces it. If a split ends within that
+ * time or one round trip, the announcement reaches the holder's clients, and they lose their
+ * connections. With IPv6, the kernel's own neighbour solicitations can draw a client, too.
+ *
+ * A node that hands the address over resets its connections there. With a floating address they
+ * stay until HAProxy's time-outs. A host that is back after months still puts a floating address on
+ * its interface, and answers ARP for it.
  */
 #include <systemd/sd-event.h>
 

@@ -6,6 +6,8 @@
  * nothing, and would be slow to use the node again.
  * The pool's address follows rule 4 of pool/rules.h, which gets its input from here.
  *
+ * A raw server at the address of a container on this host counts as one on another machine.
+ *
  * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include "agent/cluster/cluster.h"

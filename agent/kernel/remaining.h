@@ -11,6 +11,8 @@
  * the node has applied, and has counted after, each by its `since` (maintenance.h) between spaces:
  *
  *	counted SINCE ...
+ *
+ * IPVS counts a refused handshake as an active connection for a minute, and so does a drain.
  */
 #include "agent/cluster/facts/facts.h"
 #include "agent/kernel/forwarding.h"

@@ -15,6 +15,20 @@
  *
  * They promise that the name never goes back to a barred server, and that nodes which have heard the same use the same server.
  * tests/sim/sim_primary.c checks that. They are no fencing, and need no quorum.
+ *
+ * Known limits, beside those in docs/dev/failure-cases.md:
+ * - The name refuses connections while the check of a promoted server cannot start or runs out of
+ *   time. If a standby's check hangs at its promotion, the name follows only when that run has
+ *   reached its time limit.
+ * - A holder that has lost nothing can be barred: if it gets RESET MASTER and restarts while its
+ *   vipd is stopped, if MySQL starts twice within a second, or by what a standby has copied from
+ *   another primary. A barred server that writes past the recorded position stays barred even when
+ *   the right data is back.
+ * - While a barred server runs and follows nobody, all reads go to the holder, unless Patroni or
+ *   Sentinel is in use.
+ * - If the primary stops while a standby lags, no server gets reads until that standby has caught
+ *   up with a primary.
+ * - An operator's order may have no effect on a node that has missed the last move.
  */
 #include "agent/primary/record.h"
 #include "agent/readiness/judge.h"

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Notices backends that end again and again. Only people are told: who gets connections does not depend on it. Pure. */
+/*
+ * Notices backends that end again and again. Only people are told: who gets connections does not depend on it. Pure.
+ *
+ * A crash looks like a deployment if the backend gets a new task id each time, as in Mesos, or if
+ * its unit withdraws the offer.
+ */
 #include "agent/table/vip_table.h"
 
 /* A backend is in a crash loop if it ends CRASH_LOOP_ENDS times within CRASH_LOOP_TIME. The loop is over when the

@@ -18,6 +18,14 @@
  *
  * Only a current report counts (ports/reports.h). For a backend with the option `address`, the table is the report. Pure.
  *
+ * Handshakes begin only when a restart of the backend's vipd would be over, so a backend that stops
+ * just after its vipd fails clients for 3 s. They may miss a restart of less than 3 s, and show
+ * neither a hang nor a recovery. After this node's reboot, an open port stands for a remembered
+ * pass.
+ *
+ * No handshake can test a UDP port. So if a host crashes and answers again within HEALTH_PAUSE, UDP
+ * flows to it do not move.
+ *
  * The overlay is the gossip network by which nodes learn who is up. In its report, a node tells the others which of its
  * backends listen.
  */

@@ -8,7 +8,12 @@
  * 3. New connections go to the backends with the best rank.
  *
  * news.h makes the news, readiness.h calls the rules 1 and 2, and judge.h calls rule 3. A VIP with a primary follows roles.h
- * instead. docs/reference/backends.md has the promises that tests/sim/sim_judge.c checks. Pure; times are monotonic.
+ * instead. tests/sim/judge_promises.h has what the rules promise. Pure; times are monotonic.
+ *
+ * Silences do not add up: a host that is down again and again, each time for less than
+ * HEALTH_PAUSE, wakes no backup. If all backends fell silent together and one returns, the clocks
+ * of the others begin only then. A sticky client of a new VIP may get a backend that has not been
+ * heard of yet.
  */
 #include "agent/cluster/health.h"
 

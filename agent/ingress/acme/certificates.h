@@ -3,6 +3,10 @@
 /*
  * Brings certificates of an authority to HAProxy without a reload, and lets it answer the authority's challenges. Its files are
  * always as they should be, too: each reload reads them.
+ *
+ * If a certificate cannot be written, HAProxy keeps the old one, and vipd tries again every few
+ * seconds. If one expires under a wildcard, visitors fail for about 3 s, and then get the
+ * wildcard's.
  */
 #include "agent/ingress/haproxy/haproxy_config.h"
 

@@ -7,6 +7,9 @@
  * Certificates from the ACME authority are not in the list. They come and go often, and HAProxy does not start if a
  * list names a missing file. Each is an ECDSA certificate for one exact name, so it wins whenever the list has no line
  * for that name.
+ *
+ * The list cannot name its files if `ingress_dir` has a blank or a square bracket. HAProxy then
+ * chooses by itself.
  */
 #include <json-c/json.h>
 

@@ -10,6 +10,16 @@
  * A server is marked if its busy requests wait for an answer, stay far above its peers' median, and do not get fewer.
  * Then each reading moves its weight so that it is about as busy as the peers. The mark ends when the server has had its
  * full weight for a while, or when the peers get a queue although the server's own has not drained.
+ *
+ * Known limits, beside those in docs/reference/ingress.md:
+ * - It misses a slow server with more weight than any other, an answer that is slow only after its
+ *   headers, and a server with fewer workers whose queue stays short.
+ * - A slow server gets its full weight back if it was out for a moment, or while all others answer
+ *   mostly errors, even 404.
+ * - A healthy server can be marked at about 90 % of the site's capacity, or if many long polls
+ *   suddenly gather there.
+ * - If all fast servers die at once, a request can fail before HAProxy tries the slow one.
+ * - A lowered weight stays while vipd is stopped.
  */
 #include <stdbool.h>
 #include <stddef.h>

@@ -4,6 +4,9 @@
  * HAProxy reads its configuration as root, and any node can write a pool, the definition of a load balancer. A pool's
  * raw values are lines in HAProxy's own language, which go into that configuration as they are. So they may name only
  * files that the user haproxy may read, vipd's secrets, and files in HAProxy's folder.
+ *
+ * A pool is also refused if a raw value has a private file's path only as plain text, as in a
+ * header's value.
  */
 #include "agent/ingress/haproxy/haproxy_config.h"
 

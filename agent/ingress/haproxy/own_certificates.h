@@ -7,6 +7,10 @@
  * causes a reload, and a half-written file does not. HAProxy serves a backend's `ownCertificate` from the copy: if a
  * node lacks the file, only that site loses its certificate. The same holds for a backend's `authority`, the file
  * with the CA that signs its servers' certificates.
+ *
+ * A file that lacks its chain from the start is taken, because it looks like one of a private
+ * authority. A renewed file that leaves out its intermediate authority is unfit, even if clients
+ * trust that authority.
  */
 #include <json-c/json.h>
 

@@ -4,6 +4,10 @@
  * Reads back what an earlier vipd has told HAProxy, and corrects the files where they must not be out of date.
  *
  * A pool is one load balancer within this node's HAProxy, and a JSON document defines it.
+ *
+ * On a full disk the files may keep old backends, but no former primary. Where the disk copies on
+ * write, as Btrfs does, vipd may have to remove a pool's file for that, and HAProxy cannot start
+ * again until there is room.
  */
 #include "agent/ingress/haproxy/haproxy_config.h"
 

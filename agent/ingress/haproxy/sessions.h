@@ -3,6 +3,8 @@
 /*
  * How many requests and connections this node's HAProxy has under way at each server, in all its processes. They pass no VIP, so
  * IPVS does not count them. A thread asks, so that the loop never waits for HAProxy.
+ *
+ * A drain does not wait for open WebSockets.
  */
 #include "agent/base/util.h"
 #include "ipvs/model.h"

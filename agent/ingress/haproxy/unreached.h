@@ -4,6 +4,9 @@
  * Finds the servers to which HAProxy gets no connection although vipd takes them for working, as behind a firewall.
  * HAProxy avoids such a server, so nobody misses it until the other servers are gone. The result has no effect on
  * the choice of backends, but can lower the node's rank for a pool's address (pool/rules.h). The module is pure.
+ *
+ * It does not find a resting backup, a fixed address, or a server without checks. Nor can it tell
+ * at which end the firewall is.
  */
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/slots.h"

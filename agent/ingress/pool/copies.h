@@ -7,6 +7,9 @@
  *
  * A new site's file reaches one node after the other, and that must not move the address. So the holder is excused for
  * a lack that began while it had the address. The module is pure, and takes NULL for copies that are not known.
+ *
+ * The files of a node that does not run the pool are not known. So the address does not return to
+ * it for a certificate.
  */
 #include <json-c/json.h>
 #include <stdbool.h>

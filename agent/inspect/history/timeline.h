@@ -5,6 +5,10 @@
  * of a pool's address changes. It compares the state at intervals. So a change that begins and
  * ends within one interval leaves only the events about the kernel (watch.h).
  *
+ * After a restart of vipd, a problem that lasts is recorded as a new one, and one that ended
+ * meanwhile has no end. An event that concerns more than 20 VIPs counts all, but names only the
+ * first 20.
+ *
  * A VIP's standing says whether it works on this node, and if not, why.
  */
 #include "agent/inspect/problems/problems.h"

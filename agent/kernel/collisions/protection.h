@@ -15,6 +15,11 @@
  * sticky VIP, they hide the direct answers from IPVS (NFT_CHAIN_HIDE_INPUT). For containers they
  * always do that, so nothing here looks for their ways.
  *
+ * Turning a remedy on or off breaks no open connection, and protects none that is already open. A
+ * UDP client may move to another backend once. `idle_timeout` does not end a corrected connection
+ * whose port NAT has changed. Beyond 131,072 backends, direct connections to the last ones can
+ * collide.
+ *
  * An audit is a regular look at the kernel. The auditor is the thread that does it.
  */
 #include "agent/config.h"

@@ -11,6 +11,9 @@
  * Without a suspect, a failed handshake is only marked as "foreseen": perhaps no client needs that backend, and a
  * firewall may treat clients better than handshakes.
  *
+ * A firewall that stops only new connections is missed while older ones from this node are busy. A
+ * primary stays in use even if this node cannot reach it.
+ *
  * The overlay is the gossip network by which nodes learn who is up. It cannot tell on a node that is cut off: one that
  * reaches no other node, or by default less than a third of the cluster.
  */

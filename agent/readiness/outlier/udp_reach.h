@@ -7,6 +7,9 @@
  *
  * A failure is only marked as "foreseen" until a client has sent to one of the VIP's silent hosts, and got no answer.
  *
+ * The handshakes go to the backend's port number and to `overlay_port`. Even a refusal shows that
+ * the host can be reached, and a firewall that blocks both ports looks like a partition.
+ *
  * The overlay is the gossip network by which nodes learn who is up. It cannot tell on a node that is cut off: one that
  * reaches no other node, or by default less than a third of the cluster.
  */

@@ -9,6 +9,10 @@
  *
  * A backend about which vipd cannot find out counts as listening, such as a container's UDP port that it has never
  * seen open. The exception is a task from before the host's boot (checker.c).
+ *
+ * Docker and Podman 5 publish a port before its container can be reached. vipd keeps clients away
+ * meanwhile, for up to 30 s. It recognises Podman by the socket's control group, which needs cgroup
+ * v2 and Linux 5.8.
  */
 #include <systemd/sd-event.h>
 

@@ -4,6 +4,10 @@
  * After a restart of the agent of Nomad or Consul, or a pause of the host, a check can look failed although it has no
  * new result. Its last result then holds for a limited time (`enum hold`). `origin` identifies an instance of a
  * service. Pure.
+ *
+ * So an instance whose check runs out of time right after a pause is only weak until the agent's
+ * next run, also if it hangs. Docker sends no event when an unhealthy container's check stops
+ * timing out and says no, so that container stays the last resort for up to 30 s.
  */
 #include "agent/sources/local/tags.h"
 

@@ -8,6 +8,11 @@
  * knows in documents of the whole cluster. So all nodes know the ports, also after a restart, and while no Marathon answers.
  * The results of checks are not shared: they are in the table. A node that polls because the publisher is gone, or has just started,
  * keeps the failures of its last table until it has new ones.
+ *
+ * Without a publisher, a node that restarts without the setting `marathon` uses failed tasks, and a
+ * task that recovers gets no connections. While the publisher restarts, tasks that have not passed
+ * Marathon's check yet get connections. A check that fails while no master leads counts only when
+ * one leads again.
  */
 #include <systemd/sd-event.h>
 

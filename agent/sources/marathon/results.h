@@ -11,6 +11,10 @@
  * step, so a result that is gone means "ready". But it also drops them when it loses its leader, and when another deployment is
  * forced. So "not ready" holds for a minute in the first case, and until that deployment ends in the second.
  *
+ * A task that never was ready gets connections when its deployment ends, or when Marathon has not
+ * answered for 30 s. Marathon kills an application's only old task before vipd has read that the
+ * new one is ready, so connections are refused for the time of one reading.
+ *
  * A task is one running copy of an application. The last table is vipd's previous list of all VIPs and backends.
  */
 #include "agent/sources/mesos/json.h"

@@ -10,6 +10,9 @@
  *
  * No task outlives a boot of its host, but the master lists it until the agent registers again. So the state file `own-tasks` has the
  * boot in which each task was first seen.
+ *
+ * That file lacks a task that started while no vipd ran. After a reboot without the agent, a port
+ * of such a task that vipd cannot see counts as open.
  */
 #include "agent/readiness/checker.h"
 

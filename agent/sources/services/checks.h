@@ -21,6 +21,11 @@
  *
  * The checks of a database share a session (session.h). Each of its confirmations puts the next attempt off by the usual pause, and
  * one a second counts as an attempt. So a session that is late or broken delays nothing.
+ *
+ * A service whose check runs out of time ranks no better than one whose check says no. So if all
+ * are that slow, they leave and return one by one, and a backup takes over meanwhile. A command
+ * that cannot start a process or thread itself has failed, unless a shell says in time that it
+ * cannot fork.
  */
 #include <systemd/sd-event.h>
 

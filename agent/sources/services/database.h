@@ -8,6 +8,14 @@
  * word for the check `tcp`, which a standby passes.
  *
  * Pure.
+ *
+ * A check cannot tell a wrong port in its file, or a TLS file that is rejected, from a broken
+ * server. If it cannot log in, a server at another `address` or behind DNAT fails, because no
+ * socket shows that it has not restarted.
+ *
+ * A full Redis with TLS looks like a proxy in front of a dead one. Only the clients' sockets on
+ * this host tell them apart. So it fails in a container, at another `address`, or if redis-cli
+ * needs over 0.8 s; and a proxy that keeps some old connections passes.
  */
 #include <stdbool.h>
 

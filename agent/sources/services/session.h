@@ -9,6 +9,15 @@
  *
  * A session that is late says nothing. So a member must run its check as usual unless it gets a confirmation in time.
  * If that check brings evidence while the session is still late, the session logs in again.
+ *
+ * A server may refuse new connections and still serve the session. That shows at the next login,
+ * within 30 s. A name that Sentinel gives for the master is looked up only by the check.
+ * PgBouncer's PAUSE waits for a session that leads through it.
+ *
+ * The session counts connection slots, and sees no refusals. So a job that fills all slots looks
+ * like a full server, and bursts more than 10 s apart do not. It cannot count them with Patroni,
+ * with Redis before 6.2, or without the right to read pg_stat_activity. Without pg_read_all_stats,
+ * parallel workers count as clients.
  */
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/evidence.h"

@@ -4,6 +4,10 @@
  * After `vipctl expose` has changed a pool, these functions wait until clients can use it. If a
  * wait fails, the function prints why and returns false.
  *
+ * A change that breaks a working site stops it for 7 to 11 s, until it is taken back. The waits
+ * test neither a TCP port nor whether clients trust a certificate. If --allow or a login keeps
+ * vipctl out, it tests the backend directly, and misses a wrong --backend-ca.
+ *
  * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.
  */
 #include <json-c/json.h>

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* These are the steps by which `vipctl why` reaches a site as a visitor does. `request` is the member of that name in the
- * daemon's answer, and gives the port. */
+/*
+ * These are the steps by which `vipctl why` reaches a site as a visitor does. `request` is the member of that name in the
+ * daemon's answer, and gives the port.
+ *
+ * Another program that gets a site's port by NAT shows only by its certificate. So it is missed
+ * without TLS, or if both have the same one.
+ */
 #include <gnutls/x509.h>
 #include <netdb.h>
 
