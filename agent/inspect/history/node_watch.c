@@ -68,9 +68,11 @@ static void tell_node(struct node_watch *w, const struct liveness *l, const stru
 
 	if (health == HEALTH_UP && !liveness_find(l, agent))
 		return; /* it is not up, but forgotten */
-	if (health == HEALTH_CONFIRMED)
-		e.detail = confirmed = xasprintf("%s: down for %.1f s, so its backends are removed",
-			buf, (double)(now_ns() - h->since) / (double)NSEC_PER_SEC);
+	if (health == HEALTH_CONFIRMED) {
+		confirmed = xasprintf("%s: down for %.1f s, so its backends are removed", buf,
+			(double)(now_ns() - h->since) / (double)NSEC_PER_SEC);
+		e.detail = confirmed;
+	}
 	if (e.kind == EVENT_NODE_DOWN)
 		set_story(l, &e, agent, h->off ? "has shut down" : "is silent", 0);
 	else if (e.kind == EVENT_NODE_UP)
@@ -163,7 +165,8 @@ void node_watch_settled(struct node_watch *w, const struct liveness *l, nsec_t d
 		e.steps = (struct node_steps){n->missed, n->severed, n->probed, n->told};
 		e.seen = n->told;
 		e.decided = decided;
-		e.detail = detail = steps_text(agent, &e.steps, now);
+		detail = steps_text(agent, &e.steps, now);
+		e.detail = detail;
 		sink.tell(sink.userdata, &e);
 	}
 	w->n_leaving = 0;
