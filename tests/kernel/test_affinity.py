@@ -8,7 +8,7 @@ import time
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
-from releases import LAST_VIPD, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
+from releases import LAST_VIPD
 from test_namespaces import cni_dir, containers  # noqa: F401 (a fixture)
 from waiting import Sockets, wait_reset
 
@@ -247,11 +247,9 @@ def test_the_rest_ends_when_ipvs_has_forgotten(cluster, sockets, containers, whe
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_4 and VIPD_0_3), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("old", [LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3],
-                         ids=["last", "0.8", "0.7", "0.6", "0.5", "0.4", "0.3"])
-def test_an_upgrade_moves_no_client(cluster, sockets, old):
-    hosts = Sticky(cluster, sockets, old=old)
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_an_upgrade_moves_no_client(cluster, sockets):
+    hosts = Sticky(cluster, sockets, old=LAST_VIPD)
     node = hosts.node
     former, other = hosts.move(node, 20000)
     held = sockets.connect(node, hosts.VIP, 80, *hosts.listeners)

@@ -11,7 +11,6 @@ from direct_paths import FAR, NEAR, SIX, offer
 from namespace import inside
 from paper import Backend, Paper
 from test_namespaces import cni_dir, containers  # noqa: F401
-from releases import VIPD_0_3
 from waiting import Sockets, is_reset, wait_programmed, wait_reset
 
 OTHER = "1.2.3.4"
@@ -139,8 +138,8 @@ def test_a_former_primary_of_sticky_clients(cluster, sockets):
 class TwoBackends:
     """Each node offers one, and only accepts. The master is a client, too."""
 
-    def __init__(self, cluster, sockets, old=None):
-        self.cluster, self.sockets, self.old = cluster, sockets, old
+    def __init__(self, cluster, sockets):
+        self.cluster, self.sockets = cluster, sockets
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=cluster.nodes[0].address, masters=None,
                                     ipv6="no", offers_dir="", slow_start="0s")
         self.listeners = [sockets.listen(n, 7000) for n in cluster.nodes]
@@ -152,11 +151,7 @@ class TwoBackends:
         cluster.wait_backends(f"tcp {FAR}:80", {f"{n.address}:7000" for n in cluster.nodes})
 
     def start(self, n):
-        if n is self.old:
-            n.vipd = n.spawn("vipd-old", [VIPD_0_3] + n.vipd_command(services_dir=n.dir)[1:])
-            n.vipd.wait_listening(n.socket)
-        else:
-            n.start_vipd(services_dir=n.dir)
+        n.start_vipd(services_dir=n.dir)
 
     def connect(self, client):
         """One connection to each backend, in the order of the nodes."""
@@ -193,25 +188,6 @@ def test_a_drain_cuts_after_its_time(cluster, sockets):
 
     other.vipctl("undrain", backend)
     cluster.wait_backends(f"tcp {FAR}:80", {backend, f"{other.address}:7000"})
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_3, reason="git does not have version 0.3.0")
-def test_an_earlier_release_drains_and_cuts_nothing(cluster, sockets):
-    (new, old), third = cluster.nodes, cluster.master
-    hosts = TwoBackends(cluster, sockets, old)
-    of_old, (to_new, to_old) = hosts.connect(old), hosts.connect(third)
-
-    done = third.vipctl("drain", "--cut-after=0s", old.address, json=False, check=False)
-    assert done.returncode == 1 and "no connection will be cut" in done.stderr
-    cluster.wait_backends(f"tcp {FAR}:80", {f"{old.address}:7000": 0, f"{new.address}:7000": 1})
-    third.vipctl("undrain", old.address)
-
-    third.vipctl("drain", "--cut-after=0s", f"{new.address}:7000")
-    wait_reset([to_new])
-    cluster.wait_backends(f"tcp {FAR}:80", {f"{old.address}:7000": 1, f"{new.address}:7000": 0}, [old])
-    for c in *of_old, to_old:
-        c.assert_works()
 
 
 @pytest.mark.parametrize("n", [100, pytest.param(9000, marks=pytest.mark.long)])

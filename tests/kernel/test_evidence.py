@@ -15,7 +15,6 @@ import pytest
 from cluster import listening_ports, wait_until
 from namespace import inside
 from port import get
-from releases import VIPD_0_2
 
 ADDRESS = "1.2.5.1"
 # The name of a VIP says which option it has. The servers of the last two have room for three waiting connections.
@@ -48,7 +47,7 @@ def ask(node, name, line="good", server=None, timeout=20):
 class Hosts:
     """Two nodes offer all VIPs. The second has the backups and the standby. The master's node is the client."""
 
-    def __init__(self, cluster, old=None, **options):
+    def __init__(self, cluster, **options):
         self.cluster, self.client = cluster, cluster.master
         self.one, self.two = cluster.nodes[:2]
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=self.one.address, masters=None, ipv6="no",
@@ -56,10 +55,7 @@ class Hosts:
         self.servers = {n: self.offer(n) for n in (self.one, self.two)}
         (self.one.dir / "primary").touch()
         for n in cluster.every_node:
-            if n is old:
-                n.vipd = n.spawn("vipd-old", [VIPD_0_2] + n.vipd_command(services_dir=n.dir)[1:])
-            else:
-                n.start_vipd(services_dir=n.dir)
+            n.start_vipd(services_dir=n.dir)
         for n in cluster.every_node:
             for name in PORT:
                 self.wait(name, [self.one] if name.startswith(("backup", "primary")) else [self.one, self.two], n)
@@ -189,11 +185,8 @@ def test_weak_evidence_moves_nobody(cluster):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("old", [None, "server", "client"])
-def test_a_queue_that_stands_still_for_30_s(cluster, old):
-    if old and not VIPD_0_2:
-        pytest.skip("git does not have version 0.2.0")
-    hosts = Hosts(cluster, {"server": cluster.nodes[0], "client": cluster.master}.get(old))
+def test_a_queue_that_stands_still_for_30_s(cluster):
+    hosts = Hosts(cluster)
     client, one, two = hosts.client, hosts.one, hosts.two
     names, moved = ["backup", "backup-full", "affinity", "affinity-full"], {}
 
@@ -206,11 +199,10 @@ def test_a_queue_that_stands_still_for_30_s(cluster, old):
     with hosts.stopped(one, names):
         wait_until(all_have_moved, "the stopped servers get no connections", 100)
         assert [ask(client, name) for name in names] == [two.name] * 4
-        assert old == "client" or "has not moved for 30 s" in hosts.why("backup", one)
+        assert "has not moved for 30 s" in hosts.why("backup", one)
     print(f"seconds until the clients moved: {moved}")
-    if old != "client":  # which goes by its own rules, and only has to understand the report
-        assert min(moved.values()) >= 30
-        assert max(moved.values()) < (80 if old else 45)
+    assert min(moved.values()) >= 30
+    assert max(moved.values()) < 45
     wait_until(lambda: ask(client, "backup", server=one) and hosts.used("backup") == [one], "the backup rests again")
 
 

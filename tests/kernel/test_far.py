@@ -6,7 +6,6 @@ import time
 import pytest
 from cluster import HELLOWORLD, wait_until
 from problems import listed
-from releases import VIPD_0_6
 from routed import Routed, forget_connections
 from timing import wait_in_time
 
@@ -125,26 +124,6 @@ def test_links_that_a_firewall_forgets_are_replaced(cluster, source):
     hosts.join()
     forget_connections(cluster.switch)
     hosts.change_arrives(10)
-    hosts.change_arrives(10)
-
-
-@long
-@pytest.mark.parametrize("old", [[3], [0, 1, 2]], ids=["far", "near"])
-def test_one_new_end_is_enough_for_a_firewall_and_a_tunnel(cluster, old):
-    class Mixed(Files):
-        def start(self, node):
-            if cluster.nodes.index(node) not in old:
-                return super().start(node)
-            options = node.vipd_command(services_dir=node.dir / "services")[1:]
-            node.vipd = node.spawn(f"vipd-{node.name}", [VIPD_0_6, *options])
-            node.vipd.wait_listening(node.socket)
-    cluster.narrow(1280)
-    cluster.track_connections()
-    hosts = Mixed(cluster, 100)
-    hosts.set_round_trip(0.1)
-    hosts.join()
-    time.sleep(5)
-    forget_connections(cluster.switch)
     hosts.change_arrives(10)
 
 

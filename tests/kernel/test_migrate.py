@@ -14,7 +14,6 @@ from container import Container
 from dcos import SUFFIX, DcosNode
 from endpoints import endpoint
 from namespace import inside
-from releases import VIPD_0_8
 from stock import REQUEST, with_ipset_protocol
 
 pytestmark = pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT, which DC/OS needs")
@@ -304,16 +303,12 @@ def test_check_tries_the_kernel(dcos):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("vipd, fault, error", [
-    (VIPD, "HOSTSHIM_NO_DUMMY=1", "dummy"),
-    pytest.param(VIPD_0_8, "HOSTSHIM_IPSET=6", "4097", marks=pytest.mark.skipif(not VIPD_0_8, reason="needs 0.8.0"))],
-    ids=["no module", "0.8.0"])
-def test_a_vipd_that_cannot_program_the_kernel_gets_no_node(dcos, vipd, fault, error):
-    dcos.install_vipd(*with_ipset_protocol(7), fault, vipd)
+def test_a_vipd_that_cannot_program_the_kernel_gets_no_node(dcos):
+    dcos.install_vipd(*with_ipset_protocol(7), "HOSTSHIM_NO_DUMMY=1", VIPD)
     dcos.restart_vipd()
     kernel = kernel_of(dcos)
     said = dcos.migrate("take", 1)
-    assert re.search(f"PROBLEM .*{error}", said), said
+    assert re.search("PROBLEM .*dummy", said), said
     assert_with_dcos(dcos, kernel)
 
 

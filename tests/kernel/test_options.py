@@ -6,7 +6,6 @@ import time
 
 import pytest
 from cluster import HELLOWORLD, says, wait_until
-from releases import VIPD_0_1
 
 OPTIONS = ("weight", "backup", "affinity", "host", "zone", "address", "primary")
 VIP = {name: f"1.2.3.{i + 1}:80" for i, name in enumerate(OPTIONS)}
@@ -121,22 +120,3 @@ def test_shares_and_primaries(cluster):
     (one.dir / "primary").unlink()
     wait_until(lambda: client.connections(f"tcp {VIP['primary']}") == {second: 1}, "it has moved")
     hosts.wait_ok()
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_1, reason="git does not have version 0.1.0")
-@pytest.mark.cluster(nodes=4)
-def test_beside_0_1(cluster):
-    hosts = Hosts(cluster)
-    one, two, client, old = cluster.nodes
-    old.vipd = old.spawn("vipd-old", [VIPD_0_1] + old.vipd_command(services_dir=old.dir)[1:])
-    hosts.wait_all()
-    hosts.wait(old, **{name: [one, two] for name in OPTIONS[:5]})
-    assert len(old.services()) == 5
-    wait_until(lambda: f"1 node runs vipd 0.1, which does not know address, primary, backup, weight, affinity, prefer: "
-               f"{old.address}" in client.status()["summary"], "the status names it")
-    # After a downgrade the sticky service is still vipd's own.
-    client.stop_vipd()
-    client.vipd = client.spawn("vipd-downgraded", [VIPD_0_1] + client.vipd_command(services_dir=client.dir)[1:])
-    wait_until(lambda: len(client.services()) == 5 and "persistent" not in client.run("ipvsadm -Ln").stdout,
-               "the earlier release has taken over")

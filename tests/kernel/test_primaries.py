@@ -9,7 +9,7 @@ import time
 import pytest
 from cluster import wait_until
 from provider import MINUTE, Provider
-from releases import LAST_VIPD, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
+from releases import LAST_VIPD
 from timing import in_time
 from waiting import Sockets, is_reset, wait_reset
 
@@ -20,8 +20,8 @@ NAME = f"{VIP}:80"
 class Group:
     """The nodes `a` and `b` are servers, and `a` is the primary. All others are clients."""
 
-    def __init__(self, cluster, sockets, old=(), old_vipd=VIPD_0_2, primary="yes"):
-        self.cluster, self.sockets, self.old, self.old_vipd = cluster, sockets, list(old), old_vipd
+    def __init__(self, cluster, sockets, old=(), primary="yes"):
+        self.cluster, self.sockets, self.old = cluster, sockets, list(old)
         self.a, self.b, *others = cluster.nodes
         self.clients = [cluster.master, *others]
         cluster.vipd_options.update(key_file=cluster.new_key(), contacts=cluster.master.address, masters=None,
@@ -52,7 +52,7 @@ class Group:
 
     def start(self, node):
         if node in self.old:
-            node.vipd = node.spawn("vipd-old", [self.old_vipd] + node.vipd_command(services_dir=node.dir)[1:])
+            node.vipd = node.spawn("vipd-old", [LAST_VIPD] + node.vipd_command(services_dir=node.dir)[1:])
             wait_until(node.socket.exists, f"the old vipd of {node.name} has started")
         else:
             node.start_vipd(services_dir=node.dir)
@@ -273,21 +273,18 @@ class Sampler(threading.Thread):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_4 and VIPD_0_3), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("old_vipd", [LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3],
-                         ids=["last", "0.8", "0.7", "0.6", "0.5", "0.4", "0.3"])
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
 @pytest.mark.parametrize("order", ["cab", "bac", "abc"])
 @pytest.mark.cluster(nodes=3)
-def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order, old_vipd):
+def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order):
     """After each node's upgrade the servers change roles. The master's node stays with the old release."""
-    group = Group(cluster, sockets, old=cluster.every_node, old_vipd=old_vipd)
+    group = Group(cluster, sockets, old=cluster.every_node)
     primary, standby = group.a, group.b
     with Sampler(group):
         for node in (dict(zip("abc", cluster.nodes))[letter] for letter in order):
             held = group.connect(primary)
             wait_until(lambda: " bad" in (standby.dir / "own-services").read_text()
                        or " never" in (standby.dir / "own-services").read_text(), "the standby is known as one")
-            time.sleep(1)  # until a node of 0.3.0 has stored its reign
             node.stop_vipd()
             group.old.remove(node)
             group.start(node)
@@ -304,31 +301,10 @@ def test_an_upgrade_with_switchovers_in_the_middle(cluster, sockets, order, old_
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not (VIPD_0_3 and VIPD_0_2), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("old_vipd", [VIPD_0_3, VIPD_0_2], ids=["0.3", "0.2"])
-@pytest.mark.parametrize("primary", ["yes", "any"])
 @pytest.mark.cluster(nodes=3)
-def test_clients_on_older_nodes_follow_the_record(cluster, sockets, old_vipd, primary):
-    group = Group(cluster, sockets, old=cluster.nodes[2:], old_vipd=old_vipd, primary=primary)
-    a, b, client = group.a, group.b, cluster.master
-    group.wait_standby(b)
-    with Sampler(group):
-        group.says(b, True)
-        wait_until(lambda: group.server(b)["check"] == "passes", "both pass")
-        group.wait_used(a)
-        client.vipctl("primary", NAME, b.address, json=False)
-        group.wait_used(b)
-        group.says(b, False)
-        time.sleep(3)
-        group.wait_used(a if primary == "any" else None)
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
-@pytest.mark.cluster(nodes=4)
-def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
-    old, newcomer = cluster.nodes[2:]
-    group = Group(cluster, sockets, old=[old])
+def test_a_switchover_while_vipd_is_stopped_leaves_no_primary_until_an_operator_chooses(cluster, sockets):
+    newcomer = cluster.nodes[2]
+    group = Group(cluster, sockets)
     a, b, client = group.a, group.b, cluster.master
     held = group.connect(a)
     group.wait_standby(b)
@@ -338,7 +314,7 @@ def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
     group.says(b, True)
     group.wait_used(None, [client, b, newcomer])
     assert time.monotonic() - stopped > 29
-    assert group.used(old) == {group.backend(a)} and not any(is_reset(c.client) for c in held)
+    assert not any(is_reset(c.client) for c in held)
     advice = group.wait_why(f"nobody has checked {group.backend(a)} for more than 30 s")
     assert f"vipctl primary {NAME} {b.address}" in advice
 
@@ -355,7 +331,7 @@ def test_a_switchover_while_vipd_is_stopped_beside_0_2(cluster, sockets):
 
     assert client.vipctl("primary", NAME, b.address, json=False).returncode == 0
     group.wait_used(b)
-    wait_reset([held[0], held[2]])  # version 0.2.0 resets no connection that only waits
+    wait_reset(held)
     held = group.connect(b)
     group.start(a)
     group.wait_used(b)

@@ -162,30 +162,6 @@ def test_protection_ends_without_breaking_a_connection(world):
 
 
 @pytest.mark.long
-def test_an_upgrade_from_0_2_breaks_no_connection(world):
-    if not os.environ.get("VIPD_OLD_0_2"):
-        pytest.skip("git does not have version 0.2.0")
-    node = world.node
-    world.offer(W)
-    with Container(node) as box:
-        node.run("sysctl -qw net.ipv4.ip_forward=1")
-        node.vipd = node.spawn("old", [os.environ["VIPD_OLD_0_2"], *node.vipd_command(**world.paper.options)[1:]])
-        node.vipd.wait_listening(node.socket)
-        world.wait()
-        assert "VIPD-INPUT" in node.run("iptables-save").stdout
-        with world.pool(V, 5) as own, Pool(box, W, world.port, 5) as masqueraded:
-            load = node.load(f"{V}:{world.port}", connections=2, rate=50, new=10, timeout=20)
-            node.stop_vipd()
-            world.start()
-            world.wait_protected(True)
-            assert "VIPD" not in node.run("iptables-save; ip6tables-save").stdout
-            with world.pool(V, 2) as new:
-                assert new.sources() == {V} and [p.dead() for p in (own, masqueraded, new)] == [0] * 3
-            report = load.stop()
-            assert report["requests"]["answered"] > 0 and report["failures"]["total"] == 0, report
-
-
-@pytest.mark.long
 def test_udp_and_the_hosts_own_ports_at_a_protected_vip(world):
     node = world.node
     world.port = next(world.ports)  # with -udp helloworld takes TCP too

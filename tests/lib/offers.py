@@ -7,8 +7,7 @@
     metric vipd_table_vips gauge
 
 tests/releases/record saves these lines for a release, and tests/netns/test_releases.py looks for them in this build.
-So the cluster here must work with every release: ask `has()` before using what the first one lacks. Add requests, and
-never change one: its text is part of the recorded lines."""
+Add requests, and never change one: its text is part of the recorded lines."""
 import json
 import os
 import re
@@ -36,7 +35,7 @@ POOL = {"name": "lb", "haproxy": {
     "frontends": [{"bindPort": 81, "linkBackend": {"defaultBackend": "web"}}],
     "backends": [{"name": "web", "services": [
         {"endpoint": {"type": "ADDRESS", "address": "10.0.0.11", "port": PORT}}]}]}}
-# Since 0.2.0 the publisher and the follower offer these, and a container.
+# The publisher and the follower offer these, and a container.
 SERVICES = {
     "plain": "",
     "udp": "protocol = udp",
@@ -239,9 +238,6 @@ class Survey:
         self.lines = interface()
         self.options = {}  # of each node's vipd
 
-    def has(self, command):
-        return f"command {command}" in self.lines
-
     def run(self, **options):
         """Returns the lines. `options` are for the publisher. Two vipds still run afterwards."""
         self.start(options)
@@ -254,13 +250,10 @@ class Survey:
         self.look()
         self.undo_things()
         self.exit_statuses()
-        if self.has("forget"):
-            self.forget_node()
-        if self.has("token"):
-            self.drain_and_forget_silent_node()
-            self.set_up_host()
-        if self.has("goodbye"):
-            self.say_goodbye()
+        self.forget_node()
+        self.drain_and_forget_silent_node()
+        self.set_up_host()
+        self.say_goodbye()
         return self.lines
 
     # Asking
@@ -274,9 +267,7 @@ class Survey:
         return text
 
     def vipctl(self, node, command, *more):
-        """`more` are arguments that differ between runs or releases."""
-        if not self.has(command.split()[0]):
-            return ""
+        """`more` are arguments that differ between runs."""
         text = node.vipctl("--json", *command.split(), *more, json=False, check=False).stdout
         self.add_json(f"vipctl {command}", text)
         return text
@@ -309,19 +300,18 @@ class Survey:
 
     def start(self, options):
         cluster = self.cluster
-        known = {name.replace("-", "_") for name in re.findall(r"^option vipd --(.*)=$", "\n".join(self.lines), re.M)}
         self.set_tasks()
         common = {"key_file": cluster.new_key(), "kernel": "none", "mesos_api": "state", "drain_timeout": "1h",
                   "dead_confirm": "1s", "services_dir": cluster.dir / "services", "offers_dir": cluster.dir / "offers"}
         (cluster.dir / "offers").mkdir()
         self.ingress.mkdir()
         make_autocert(self.publisher, self.ingress)
-        offering = self.prepare_services() if "docker" in known else {}
+        offering = self.prepare_services()
         for node in cluster.every_node:
             own = {"ingress_dir": self.ingress, "ingress_role": "slave_public", **options} \
                 if node is self.publisher else {"ingress_dir": cluster.dir / "no-ingress"}
             listen(node)
-            self.options[node] = {k: v for k, v in {**common, **own, **offering.get(node, {})}.items() if k in known}
+            self.options[node] = {**common, **own, **offering.get(node, {})}
             node.start_vipd(**self.options[node])
         cluster.wait_members()
         for node in cluster.nodes:
@@ -362,29 +352,24 @@ class Survey:
         for command in "version", "keygen", "doctor":
             self.vipctl(node, command)
         self.vipctl(node, "table", f"--state={self.cluster.dir}/tasks.json")
-        if self.has("offer"):
-            self.vipctl(node, f"offer own:{PORT}", f"--dir={self.cluster.dir}/offers")
-            wait_until(lambda: "own.vip.internal" in request(node, "GET", "/v1/table")[1], "the offer is a VIP")
-        if self.has("drain"):
-            self.route(node, "POST", f"/v1/drain?q=10.0.0.11:{PORT}&for=3600&force=1")
-            self.vipctl(node, f"drain {node.address}:{PORT}")
-            wait_until(lambda: len(self.follower.api("/v1/drains")) == 2, "all know the drains")
-        if self.has("pool"):
-            start_haproxy(node, self.ingress)
-            self.vipctl(node, "pool check", file)
-            self.vipctl(node, "pool create", file)
-            wait_until(lambda: self.follower.vipctl("pool", "status", "lb", json=False).returncode == 0, "it runs")
-            wait_until(lambda: node.status()["pools"][0]["backends"], "vipd has HAProxy's figures")
-            self.vipctl(node, "why http://10.0.0.1:81/")
-            self.vipctl(node, "pool diff", file)
-            self.vipctl(node, "pool update", file)
-        if "/v1/renew" in texts_of_vipd("/v1/renew"):
-            self.route(node, "POST", "/v1/renew?host=renewed.example.com")
-            self.vipctl(node, "pool renew renewed.example.com")
-        if self.has("primary"):
-            wait_until(lambda: node.api("/v1/primaries")[0]["served"], "the name has a primary")
-            self.route(node, "POST", f"/v1/primary?q=primary.vip.internal&server={node.address}&by=operator")
-            self.vipctl(node, f"primary primary.vip.internal {node.address}")
+        self.vipctl(node, f"offer own:{PORT}", f"--dir={self.cluster.dir}/offers")
+        wait_until(lambda: "own.vip.internal" in request(node, "GET", "/v1/table")[1], "the offer is a VIP")
+        self.route(node, "POST", f"/v1/drain?q=10.0.0.11:{PORT}&for=3600&force=1")
+        self.vipctl(node, f"drain {node.address}:{PORT}")
+        wait_until(lambda: len(self.follower.api("/v1/drains")) == 2, "all know the drains")
+        start_haproxy(node, self.ingress)
+        self.vipctl(node, "pool check", file)
+        self.vipctl(node, "pool create", file)
+        wait_until(lambda: self.follower.vipctl("pool", "status", "lb", json=False).returncode == 0, "it runs")
+        wait_until(lambda: node.status()["pools"][0]["backends"], "vipd has HAProxy's figures")
+        self.vipctl(node, "why http://10.0.0.1:81/")
+        self.vipctl(node, "pool diff", file)
+        self.vipctl(node, "pool update", file)
+        self.route(node, "POST", "/v1/renew?host=renewed.example.com")
+        self.vipctl(node, "pool renew renewed.example.com")
+        wait_until(lambda: node.api("/v1/primaries")[0]["served"], "the name has a primary")
+        self.route(node, "POST", f"/v1/primary?q=primary.vip.internal&server={node.address}&by=operator")
+        self.vipctl(node, f"primary primary.vip.internal {node.address}")
 
     def end_task(self):
         """Afterwards its backend drains, but only for a moment: it has no connections."""
@@ -398,12 +383,11 @@ class Survey:
 
     def look_at_standby(self):
         """Before HAProxy's checks are stuck in its accept queue."""
-        if self.backends(self.publisher, "primary"):
-            # The primary rests too, for a moment, until it has taken the name.
-            wait_until(lambda: [b["address"] for b in self.backends(self.publisher, "primary") if b["resting"]]
-                       == [self.follower.address], "the standby rests")
-            for command in "backends 10.0.0.11", "vip primary.vip.internal":
-                self.vipctl(self.publisher, command)
+        # The primary rests too, for a moment, until it has taken the name.
+        wait_until(lambda: [b["address"] for b in self.backends(self.publisher, "primary") if b["resting"]]
+                   == [self.follower.address], "the standby rests")
+        for command in "backends 10.0.0.11", "vip primary.vip.internal":
+            self.vipctl(self.publisher, command)
 
     def look_at_drains(self):
         def shown():
@@ -475,14 +459,12 @@ class Survey:
         self.vipctl(node, "drain --force")
         self.vipctl(node, "undrain")
         self.vipctl(node, f"withdraw own:{PORT}", f"--dir={self.cluster.dir}/offers")
-        if self.has("pool"):
-            self.route(node, "PUT", "/v1/pool?replaces=0", json.dumps({**POOL, "name": "brief", "role": "nobody"}))
-            self.route(node, "DELETE", "/v1/pool?name=brief")
+        self.route(node, "PUT", "/v1/pool?replaces=0", json.dumps({**POOL, "name": "brief", "role": "nobody"}))
+        self.route(node, "DELETE", "/v1/pool?name=brief")
         self.vipctl(node, f"expose {SHARED_VIP} --on=0.0.0.0:82")
-        if self.has("unexpose"):
-            self.vipctl(node, f"expose {SHARED_VIP} --on=0.0.0.0:83")
-            self.vipctl(node, "unexpose 0.0.0.0:83")
+        self.vipctl(node, f"expose {SHARED_VIP} --on=0.0.0.0:83")
+        self.vipctl(node, "unexpose 0.0.0.0:83")
         self.route(node, "POST", "/v1/flush")
         self.route(node, "POST", "/v1/resume")
-        self.vipctl(node, "flush", *["--yes"] * ("option vipctl flush --yes" in self.lines))
+        self.vipctl(node, "flush", "--yes")
         self.vipctl(node, "resume")

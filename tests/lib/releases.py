@@ -10,17 +10,18 @@ import time
 
 from cluster import REPO
 
-RELEASES = sorted(file.parent for file in (REPO / "tests" / "releases").glob("*/offers.txt"))
+RECORDS = REPO / "tests" / "releases"
+RELEASES = sorted(folder for folder in RECORDS.iterdir() if (folder / "state").is_dir())
+# Only the record of the last release says what it offered.
+[LAST] = (file.parent for file in RECORDS.glob("*/offers.txt"))
 # Those that tests/releases/record-kernel has run, too. They store format 4.
 WITH_KERNEL = [release for release in RELEASES if (release / "kernel").exists()]
 # Those that store format 5. Their folder `crash` has the state of a vipd that was killed.
 WITH_CRASH = [release for release in RELEASES if (release / "crash").exists()]
 # Those that store format 6. Their folder `tasks` has the boots in which a node first saw its tasks.
 WITH_TASKS = [release for release in RELEASES if (release / "tasks").exists()]
-# The vipd of the last release, and earlier ones for tests of what only they lack. tests/run builds 0.2.0 to 0.5.0,
-# 0.7.0 and 0.8.0 only for the ring `long`, so a test that needs one of them must have that mark.
-LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5, VIPD_0_4, VIPD_0_3, VIPD_0_2, VIPD_0_1 = (
-    os.environ.get(f"VIPD_OLD{v}") for v in ("", "_0_8", "_0_7", "_0_6", "_0_5", "_0_4", "_0_3", "_0_2", "_0_1"))
+# The vipd of the last release, which tests/lib/build_old has built.
+LAST_VIPD = os.environ.get("VIPD_OLD")
 
 NO_BOOT = "0" * 32
 # The memories of services and tasks. They have a boot id, and a checksum in their first line.
@@ -42,10 +43,13 @@ def checksum(text):
     return f"{value:016x}"
 
 
-def tombstones_checksum(text):
-    """Of the only entry in the file `documents` that has times to move. Since 0.3.0 the file's end lists it."""
-    found = re.search(r"^(forgotten \d+) (\d+)\n", text, re.M)
-    return checksum(found[1] + text[found.end():found.end() + int(found[2])])
+def document_checksums(text):
+    """Of the entries in the file `documents`. Since 0.3.0 the file's end lists them."""
+    rest = text.removeprefix("\n")
+    while found := re.match(r"(\S+ \d+) (\d+)\n", rest):
+        end = found.end() + int(found[2])
+        yield checksum(found[1] + rest[found.end():end])
+        rest = rest[end + 1:]
 
 
 def substitute_changes(file, before, after, pattern, replacement):
@@ -72,11 +76,12 @@ def substitute(file, pattern, replacement):
         if (changes := file.with_suffix(".changes")).exists():
             substitute_changes(changes, before, text, pattern, replacement)
         text = f"{head[:-16]}{checksum(text)}\n{text}"
-    elif file.name == "documents" and "\nchecksums\n" in text and "\nforgotten " in text:
-        before = tombstones_checksum(text)
-        assert before in text, f"{file} is damaged"
-        text = re.sub(pattern, replacement, text, flags=re.M)
-        text = f"{head}\n{text.replace(before, tombstones_checksum(text))}"
+    elif file.name == "documents" and "\nchecksums\n" in text:
+        before, text = list(document_checksums(text)), re.sub(pattern, replacement, text, flags=re.M)
+        for old, new in zip(before, list(document_checksums(text)), strict=True):
+            assert old in text, f"{file} is damaged"
+            text = text.replace(old, new)
+        text = f"{head}\n{text}"
     else:
         text = re.sub(pattern, replacement, f"{head}\n{text}", flags=re.M)
     file.write_bytes(text.encode("latin-1"))

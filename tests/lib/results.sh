@@ -20,8 +20,7 @@ is_result() { # DIR NAME
 	if [ -s "$1/$mark" ]; then
 		grep -qzxF -- "$2" "$1/$mark"
 	else
-		# Releases up to 0.7.0 leave no mark, but always these two logs.
-		[[ -e $1/$mark || (-e $1/programs.log && -e $1/build.log) ]]
+		[ -e "$1/$mark" ]
 	fi
 }
 

@@ -3,9 +3,8 @@
 import time
 
 import pytest
-from cluster import HELLOWORLD, VIPD, wait_until
+from cluster import HELLOWORLD, wait_until
 from provider import DAY, HOUR, MINUTE, Provider
-from releases import VIPD_0_6
 
 
 @pytest.fixture
@@ -58,12 +57,12 @@ def test_a_shutdown_for_good(provider):
 
 
 @pytest.mark.long
-def test_a_shutdown_for_good_warns_nobody_and_reaches_old_and_absent_nodes(provider):
+def test_a_shutdown_for_good_warns_nobody_and_reaches_absent_nodes(provider):
     def is_content():
         said = watcher.vipctl("status", json=False).stdout
         assert said.startswith("OK") and "degraded" not in said, said
         return True
-    watcher, _, sleeper = provider.add(), provider.add(program=VIPD_0_6), provider.add()
+    watcher, _, sleeper = (provider.add() for _ in range(3))
     first, second = (provider.add(leave_on_shutdown="yes") for _ in range(2))
     provider.wait_clean()
     for step in lambda: first.vipctl("goodbye"), first.stop_vipd, first.power_off:
@@ -208,29 +207,3 @@ def test_new_hosts_do_not_prolong_a_memory(provider):
         time.sleep(4)
         before.shut_down()
     assert all(lost.address not in str(host.api("/v1/table")) for host in provider.running)
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("age", [20 * HOUR, 30 * DAY], ids=["young", "overdue"])
-def test_an_upgraded_cluster_loses_its_earlier_ids(provider, age):
-    for _ in range(5):
-        provider.add(program=VIPD_0_6)
-    for _ in range(25):
-        oldest = provider.running[0]
-        oldest.power_off()
-        provider.add(oldest.number, VIPD_0_6)
-    # An id begins to age when its absence is noticed, which must be before the clocks skip.
-    wait_until(lambda: all(sum(m["status"] != "up" for m in h.members()) == 25 for h in provider.running),
-               "all nodes miss 25 earlier ids", 30)
-    provider.skip(age)
-    hosts = provider.running
-    for host in hosts:
-        host.stop_vipd()
-        host.program = VIPD
-        host.start()
-        provider.wait_members(hosts)
-        provider.wait_used(hosts)
-        time.sleep(5)
-    assert age > DAY or all(len(host.members()) == 30 for host in hosts)
-    provider.skip(5 * HOUR)
-    provider.wait_clean()

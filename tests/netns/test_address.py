@@ -12,7 +12,7 @@ import pytest
 from cluster import HELLOWORLD, VIPCTL, Cluster, says, wait_until
 from namespace import inside
 from public import make_autocert, reloads, start_haproxy
-from releases import VIPD_0_2, VIPD_0_3
+from releases import LAST_VIPD
 from test_pools import pool, pools  # noqa: F401 (a fixture)
 from timing import in_time, unless_stalled
 
@@ -175,9 +175,9 @@ class Hosts:
     """Public nodes that also have the servers of a VIP. The first has the primary. Clients are on a machine without vipd."""
     POOL = "expose-10-0-0-50"
 
-    def __init__(self, cluster, old=(), release=VIPD_0_2):
+    def __init__(self, cluster, old=()):
         self.cluster, self.client, self.key, self.old = cluster, cluster.master, cluster.new_key(), old
-        self.servers, self.haproxies, self.release = {}, {}, release
+        self.servers, self.haproxies = {}, {}
         for node in cluster.nodes:
             (node.dir / "ingress").mkdir()
             make_autocert(node, node.dir / "ingress")
@@ -190,7 +190,7 @@ class Hosts:
         options = {"kernel": "none", "masters": None, "key_file": self.key, "contacts": self.cluster.nodes[0].address,
                    "services_dir": node.dir, "ingress_role": "slave_public", "ingress_dir": node.dir / "ingress"}
         program, *arguments = node.vipd_command(**options)
-        node.vipd = node.spawn(f"vipd-{node.name}", [*wrapper, self.release if node in self.old else program, *arguments])
+        node.vipd = node.spawn(f"vipd-{node.name}", [*wrapper, LAST_VIPD if node in self.old else program, *arguments])
         node.vipd.wait_listening(node.socket)
 
     def start_haproxy(self, node):
@@ -661,40 +661,6 @@ def test_reloads_by_others_leave_the_address_alone():
         hosts.wait_served_by(node)
         with unless_stalled(since):  # HAProxy must answer within 2 s of a reload
             assert hosts.logged("no longer has the address") == 0
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
-def test_one_holder_beside_0_2():
-    with Cluster(nodes=2) as cluster:
-        new, old = cluster.nodes
-        hosts = Hosts(cluster, [old])
-        for node in cluster.nodes:
-            hosts.listen(node, node.address)
-        hosts.expose()
-        hosts.wait_states("failed", "failed")
-        assert new not in holders(hosts)
-        for serving, other in (new, old), (old, new), (new, old):
-            hosts.start_haproxy(serving)
-            if other in hosts.haproxies:
-                hosts.wait_states("runs", "runs")
-                assert holders(hosts) == [other]
-                hosts.haproxies.pop(other).kill()
-            hosts.wait_served_by(serving)
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_3, reason="git does not have version 0.3.0")
-def test_one_holder_after_a_split_from_0_3():
-    """0.3.0 does not know who took over, so both go by rank."""
-    with Cluster(nodes=2) as cluster:
-        hosts = serving(cluster, old=cluster.nodes[:1], release=VIPD_0_3)
-        for _ in range(3):
-            cluster.part([wait_holder(hosts)])
-            wait_until(lambda: len(holders(hosts)) == 2, "both have the address")
-            cluster.merge()
-            cluster.wait_members(cluster.nodes)
-            hosts.wait_served_by(wait_holder(hosts))
 
 
 def test_a_backend_that_a_reload_removes_serves_until_then():

@@ -7,7 +7,7 @@ import time
 import pytest
 from cluster import HELLOWORLD, VIPD, ip, wait_until
 from provider import DAY, HOUR, Provider
-from releases import LAST_VIPD, VIPD_0_6, VIPD_0_7, VIPD_0_8
+from releases import LAST_VIPD
 from timing import unless_stalled
 
 GATEWAY, SHARED, FLOATING = "203.0.113.1", "203.0.113.100", "198.51.100.100"
@@ -210,16 +210,15 @@ def test_it_leaves_the_one_of_two_hosts_that_has_no_server():
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_6, reason="git does not have the earlier releases")
-@pytest.mark.parametrize("release", [LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6], ids=["last", "0.8", "0.7", "0.6"])
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
 @pytest.mark.parametrize("network", ["public", "private"])
-def test_an_earlier_release_takes_it_over(network, release):
+def test_the_last_release_takes_it_over(network):
     with Site(SHARED) as site:
         site.add_server()
         holder = site.add_public()
         site.expose()
         site.wait_served_by(holder)
-        old = site.add_public(release)
+        old = site.add_public(LAST_VIPD)
         assert site.wait_roles() == [holder, old]
         site.set_port(holder, network, "down")
         site.wait_served_by(old)

@@ -10,7 +10,7 @@ import pytest
 from cluster import Cluster, wait_until
 from namespace import inside
 from public import expose_on_two
-from releases import LAST_VIPD, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
+from releases import LAST_VIPD
 from test_address import ADDRESS, holders, problems, serving, wait_holder
 from test_pools import pool, pools  # noqa: F401 (a fixture)
 from timing import in_time, unless_stalled, wait_in_time
@@ -144,13 +144,11 @@ def test_a_pool_passes_by_nodes_whose_haproxy_hangs(pools):  # noqa: F811
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not (LAST_VIPD and VIPD_0_5), reason="git does not have the earlier releases")
-@pytest.mark.parametrize("release", [LAST_VIPD, VIPD_0_8, VIPD_0_7, VIPD_0_6, VIPD_0_5],
-                         ids=["last", "0.8", "0.7", "0.6", "0.5"])
-def test_one_holder_beside_an_earlier_release(release):
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_one_holder_beside_the_last_release():
     with Cluster(nodes=2) as cluster:
         new, old = cluster.nodes
-        hosts = serving(cluster, old=[old], release=release)
+        hosts = serving(cluster, old=[old])
 
         def move(source, target):
             source.vipctl("drain", json=False)
@@ -171,6 +169,6 @@ def test_one_holder_beside_an_earlier_release(release):
             hosts.wait_served_by(old)
         hosts.wait_states("runs", "runs")
         add_taken_port(hosts, new, old)
-        hosts.wait_served_by(new if release == VIPD_0_5 else old)  # 0.5.0 knows no ranks, and gives up
+        hosts.wait_served_by(old)
         hosts.servers[old, 8081].kill()
         hosts.wait_served_by(old)

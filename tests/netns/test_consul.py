@@ -8,7 +8,6 @@ import pytest
 from cluster import HELLOWORLD, wait_until
 from programs import Consul
 from public import make_autocert, start_haproxy
-from releases import VIPD_0_1
 from services import Services, new_boot
 from tagged import (
     SlowServer,
@@ -256,25 +255,6 @@ def test_a_restart_is_no_failure_of_a_script_from_a_file(overlay):
             time.sleep(4)
         down.touch()
         wait_until(lambda: not used(client, "web:80"), "a failure without output counts", 20)
-
-
-@pytest.mark.long
-@pytest.mark.overlay(nodes=3)
-def test_a_node_of_0_1_skips_tagged_services(overlay):
-    if not VIPD_0_1:
-        pytest.skip("tests/lib/build_old could not build version 0.1.0")
-    host, client, old = overlay.nodes
-    with running(Consul, host) as consul:
-        services = Services(overlay)
-        services.start(host, **consul.options())
-        services.start(client)
-        services.start(old, program=VIPD_0_1)
-        consul.register("web", WEB)
-        wait_used(client, "web:80", 1)
-        services.write(host, "[db]\nvip = db:5432\nport = 8080\n")
-        wait_used(old, "db:5432", 1)
-        assert not backends(old, "web:80")
-        assert "1 node runs vipd 0.1, which does not know tags" in wait_state(host, "ok")["summary"]
 
 
 @pytest.mark.long

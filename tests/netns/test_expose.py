@@ -10,7 +10,6 @@ import pytest
 from authority import Authority
 from cluster import VIPCTL, Cluster, wait_until
 from public import make_autocert, start_haproxy
-from releases import VIPD_0_2
 from timing import unless_stalled
 from web_server import web_server
 
@@ -312,22 +311,6 @@ def test_the_ports_change_hands(site):
     assert f"DNS must point {SHOP} to {a.address}\n" in vipctl(a, "expose", "a:80", "--https", SHOP)
     assert vipctl(a, "unexpose", SHOP).startswith("deleted public")
     wait_until(lambda: not re.search(":(80|443) ", a.run("ss -ltn").stdout), "the ports are free", timeout=60)
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
-def test_a_public_node_of_0_2(site):
-    site.make_public(site.a, program=VIPD_0_2, ingress_role="slave_public", acme_accept_terms="yes")
-    site.make_public(site.b, **PUBLIC)
-    site.cluster.wait_members([site.a, site.b])
-    site.resolve(SHOP, ADDRESS)
-    vipctl(site.b, "pool", "create", "--labels")
-    site.wait_public(2)
-    vipctl(site.b, "expose", "b:80", "--https", SHOP, f"--address={ADDRESS}/24")
-    assert [site.status(at, f"https://{SHOP}/") for at in (ADDRESS, site.a.address, site.b.address)] == [200, 403, 403]
-    vipctl(site.b, "expose", "b:80", "--https", SHOP, "--address=all")
-    for address in ADDRESS, site.a.address, site.b.address:
-        site.wait(f"http://{SHOP}/", address, "b", f"https://{SHOP}/")
 
 
 # ---- documents: no node is public, so the commands do not wait ----

@@ -10,7 +10,7 @@ import time
 import pytest
 from cluster import REPO, VIPCTL
 from overlay import BACKEND_PORT, wait_until
-from releases import LAST_VIPD, VIPD_0_1
+from releases import LAST_VIPD
 from vipctl import vipctl_on
 
 
@@ -86,7 +86,7 @@ def test_a_host_leaves_all_nodes_and_returns_as_a_new_one(overlay):
     assert "vipctl forget" in vipctl_on(a, "doctor").stdout
 
     since = time.monotonic()
-    assert "older vipd" not in forget(a, gone.address)
+    assert "is forgotten" in forget(a, gone.address)
     for n in (a, b, c):
         wait_until(lambda: gone.address not in {*backends(n), *n.members()}, f"{n} has forgotten it", 20, 0.01)
     print(f"from the command to the last table: {time.monotonic() - since:.3f} s")
@@ -196,7 +196,7 @@ def test_a_host_that_stays_on_is_forgotten_when_nothing_uses_it(overlay):
     wait_forgotten(a, idle)
     check_refused(a, moved.address, f"web.vip.internal:80 at port {BACKEND_PORT} (in use)")
     assert moved.address in backends(a)
-    assert "older vipd" not in forget(a, "--force", moved.address)
+    assert "is forgotten" in forget(a, "--force", moved.address)
     wait_cluster([a, old])
 
     # They stay forgotten, although their kernels answer, and a restart calls them as contacts.
@@ -373,23 +373,3 @@ def test_tasks_that_mesos_still_lists_there_get_no_connections(overlay):
     wait_until(lambda: gone.address not in b.members(), "it is forgotten")
     assert gone.address in backends(b) and b.get("/v1/status")["overlay"]["addresses_out"] == 1
     assert [text for _, text in b.steps_about(gone, since) if "weight 1" in text] == []
-
-
-@pytest.mark.skipif(not VIPD_0_1, reason="git does not have version 0.1.0")
-@pytest.mark.overlay(nodes=4)
-def test_beside_0_1(overlay):
-    """It cannot obey. When it is forgotten itself and returns without a restart, the others revoke that for it."""
-    a, b, old, unplugged = overlay.nodes
-    overlay.start([a, b])
-    overlay.start([old, unplugged], program=VIPD_0_1)
-    overlay.wait_all_up()
-    overlay.cut(unplugged)
-    wait_status([a, b, old], unplugged, "down")
-    assert f"1 node runs an older vipd, which cannot forget it: {old.address}\n" in forget(a, unplugged.address)
-    wait_status([a, b], unplugged, None)
-    assert old.members()[unplugged.address] == "down"
-    overlay.mend(unplugged)
-    for n in (a, b):
-        wait_until(lambda: "was forgotten, and has returned" in n.log.read_text(), f"{n} takes it back", 40)
-    overlay.wait_all_up()
-    check_stays_when_down(overlay, unplugged, [a, b])

@@ -11,23 +11,10 @@ import pytest
 from cluster import VIPCTL, VIPD, wait_until
 from masters import Masters
 from port import metrics
-from releases import LAST_VIPD, VIPD_0_1, VIPD_0_2, VIPD_0_3, VIPD_0_4, VIPD_0_5, VIPD_0_6, VIPD_0_7, VIPD_0_8
+from releases import LAST_VIPD
 from services import NAME, REDIS, Services, new_boot, resolve
 from timing import in_time
 from vipctl import stdout_line, vipctl
-
-
-def earlier(program, name, *marks):
-    return pytest.param(program, id=name,
-                        marks=[pytest.mark.skipif(not program, reason="git does not have that release"), *marks])
-
-
-# 0.3.0 ignores the files of changes.
-SINCE_0_3 = [earlier(LAST_VIPD, "last"),
-             earlier(VIPD_0_8, "0.8", pytest.mark.long), earlier(VIPD_0_7, "0.7", pytest.mark.long),
-             earlier(VIPD_0_6, "0.6", pytest.mark.long), earlier(VIPD_0_5, "0.5", pytest.mark.long),
-             earlier(VIPD_0_4, "0.4", pytest.mark.long), earlier(VIPD_0_3, "0.3", pytest.mark.long)]
-downgrades = pytest.mark.parametrize("older", SINCE_0_3)
 
 
 @pytest.fixture
@@ -116,8 +103,7 @@ def test_a_new_node_takes_over_what_its_neighbour_remembers(overlay, services):
 
 
 @pytest.mark.overlay(nodes=4)
-@downgrades
-def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services, older):
+def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_restart(overlay, services):
     *servers, client = overlay.nodes
     files = "known-services", "names"
     for k, n in enumerate(servers):
@@ -136,11 +122,11 @@ def test_a_large_memory_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, 
     for file in files:
         with (client.dir / f"{file}.changes").open("a") as f:
             f.write("0123456789abcdef 00000100\ntorn")
-    for program in VIPD, older:
-        services.start(client, program=program)
+    for _ in range(2):
+        services.start(client)
         services.wait(servers[:1], "late.vip.internal:80", nodes=[client])
         client.stop()
-        assert not [*client.dir.glob("*.changes"), *client.dir.glob("*.damaged-*")]
+        assert not [*client.dir.glob("*.damaged-*")]
 
 
 @pytest.mark.overlay(nodes=2)
@@ -354,8 +340,7 @@ def test_tasks_are_remembered_while_no_master_answers(overlay, services, publish
 
 @pytest.mark.long
 @pytest.mark.overlay(nodes=2)
-@downgrades
-def test_a_large_table_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, services, older):
+def test_a_large_table_keeps_its_changes_over_a_crash_and_a_restart(overlay, services):
     with Masters(overlay, 1) as m:
         many = [m.task(f"{i:0200}", 0, f"1.2.3.6:{2000 + i}") for i in range(400)]
         for number, file in (1, "table"), (2, "table.changes"):
@@ -372,11 +357,11 @@ def test_a_large_table_keeps_its_changes_over_a_crash_and_a_downgrade(overlay, s
     for n in overlay.nodes:
         with (n.dir / "table.changes").open("a") as f:
             f.write("0123456789abcdef 00000100\ntorn")
-        for program in VIPD, older:
-            services.start(n, program=program, **m.options)
+        for _ in range(2):
+            services.start(n, **m.options)
             m.wait_all_hold(2, [n])
             n.stop()
-            assert not [*n.dir.glob("*.changes"), *n.dir.glob("*.damaged-*")]
+            assert not [*n.dir.glob("*.damaged-*")]
 
 
 @pytest.mark.overlay(nodes=2)
@@ -403,10 +388,10 @@ def test_a_table_that_is_too_old_or_damaged_is_not_used(overlay, services):
         node.stop()
 
 
-@pytest.mark.parametrize("release", [*SINCE_0_3, earlier(VIPD_0_2, "0.2", pytest.mark.long), earlier(VIPD_0_1, "0.1")])
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
 @pytest.mark.parametrize("old_publishes", [True, False], ids=["old publishes", "new publishes"])
 @pytest.mark.overlay(nodes=3)
-def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes, release):
+def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_publishes):
     master, old, new = overlay.nodes
     for n in (old, new):
         services.write(n, REDIS)
@@ -414,8 +399,8 @@ def test_tasks_and_services_in_a_cluster_of_two_releases(overlay, services, old_
     with Masters(overlay, 1) as m:
         m.lead(master)
         m.set_truth(1)
-        services.start(master, program=release if old_publishes else VIPD, **m.options)
-        services.start(old, program=release, **m.options)
+        services.start(master, program=LAST_VIPD if old_publishes else VIPD, **m.options)
+        services.start(old, program=LAST_VIPD, **m.options)
         services.start(new, **m.options)
         m.wait_modes(master)
         m.wait_all_hold(1)

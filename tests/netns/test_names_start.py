@@ -9,7 +9,7 @@ import sys
 import time
 
 import pytest
-from cluster import REPO, VIPD, wait_until
+from cluster import REPO, wait_until
 from look_ups import LookUps
 from namespace import inside
 from services import REDIS, Services, new_boot, resolve
@@ -155,28 +155,6 @@ def test_a_look_up_by_tcp_that_has_begun_is_answered_at_a_stop(overlay, earlier,
             time.sleep(0.25)
             client.sendall(whole[sent:])
             assert has_address(client)
-
-
-@pytest.mark.overlay(nodes=1)
-def test_an_upgrade_keeps_the_sockets_of_a_vipd_that_does_not(overlay):
-    [node], services = overlay.nodes, Services(overlay)
-    unit = Unit(services, node)
-    services.write(node, REDIS)
-    services.start(node)
-    wait_until(lambda: resolve(node, NAME), "the name resolves")
-    with LookUps(node.netns, NAME) as look_ups:
-        subprocess.run([*unit.environment, VIPD, "--config=/dev/null", "--contacts=127.0.0.1",
-                        f"--keep-sockets={node.process.pid}"], check=True)
-        for _ in range(2):
-            unit.store.read_until("FDSTORE=1")
-        assert set(unit.store.fds) == {"udp 127.0.0.61 53", "tcp 127.0.0.61 53"}
-        with connect(node) as slow:
-            resolve(node, NAME)  # by now it could have been accepted
-            node.stop()
-            unit.start()
-            slow.sendall(frame(query(NAME)))
-            assert has_address(slow)
-    assert not look_ups.failures
 
 
 @pytest.mark.overlay(nodes=2)

@@ -9,7 +9,6 @@ from cluster import VIPD, wait_until
 from database_hosts import needs
 from databases import Postgres
 from provider import MINUTE, Provider
-from releases import VIPD_0_8
 
 pytestmark = needs(Postgres)
 
@@ -148,21 +147,3 @@ def test_a_check_that_may_not_read_the_identifier_passes_quietly(provider):
     (host.dir / "services/db.conf").write_text(pg.section())
     provider.wait_used([host], "postgres")
     assert "permission denied" not in pg.processes[host].output()
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_8, reason="git does not have version 0.8.0")
-def test_a_node_of_0_8_obeys_the_bar_and_keeps_the_identifier(provider):
-    team = Team(provider, VIPD_0_8)
-    team.lose_volume()
-    team.wait_refused()
-    team.client.vipctl("primary", "postgres", team.primary.address)  # That node writes a record without an identifier.
-    team.wait_used(team.primary)
-    new = team.system_id(team.primary).encode()
-    wait_until(lambda: all(new in stored(host) for host in provider.running), "all nodes store the identifier")
-    time.sleep(2)
-    before = [stored(host) for host in provider.running]
-    team.client.stop_vipd()
-    team.client.start()
-    time.sleep(5)
-    assert [stored(host) for host in provider.running] == before

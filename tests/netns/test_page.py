@@ -350,7 +350,7 @@ def test_page_lists_the_problems_of_all_nodes(overlay, results, tmp_path):
         assert [p[1] for p in shown if p[5]] == ["flushed"]
         assert any("<b>bold" in p[3] for p in shown) and any("<i>7" in p[3] for p in shown)
         assert not b.run("document.querySelector('.problems b, .problems i, #summary i')"), "names stay text"
-        # A node that is up, but too old to tell.
+        # A node that is up, but has not told its problems.
         assert b.run("""(() => { const n = view.nodes.find(n => !n.self && n.state == 'ok');
             n.state = 'not known'; render();
             const dots = document.querySelectorAll('#graph .member.unknown').length;

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import pwd
+import shutil
 import struct
 import subprocess
 import tempfile
@@ -15,7 +16,7 @@ from overlay import VIPCTL
 from pool_files import document, server, write
 from provider import Provider
 from public import Public
-from releases import VIPD_0_6
+from releases import RECORDS, substitute
 from sites import Signer
 
 REFUSAL = "which the user haproxy may not read"
@@ -166,7 +167,6 @@ def test_a_pool_that_names_a_file_of_roots_costs_only_itself(folder):
                    "a deleted pool is no problem", 30)
 
 
-@pytest.mark.skipif(not VIPD_0_6, reason="git does not have version 0.6.0")
 def test_a_pool_of_0_6_that_leaves_its_section_is_shown_and_can_be_corrected(folder):
     def pool(*lines):
         return json.dumps(document(frontend={"miscStrs": lines}))
@@ -175,10 +175,9 @@ def test_a_pool_of_0_6_that_leaves_its_section_is_shown_and_can_be_corrected(fol
     with Cluster(nodes=1) as c:
         public = Public(c, kernel="none")
         node = public.client
-        node.vipd = node.spawn("old", [VIPD_0_6, *node.vipd_command(kernel="none", key_file=c.new_key())[1:]])
-        node.vipd.wait_listening(node.socket)
-        wait_until(lambda: request(node, "PUT", "/v1/pool?replaces=0", bad)[0] == 200, "0.6.0 stores the pool")
-        node.stop_vipd()
+        # 0.6.0 has stored the same pool, with 100 slashes in place of the folder.
+        shutil.copy(RECORDS / "db8af42" / "raw-lines" / "documents", node.dir)
+        substitute(node.dir / "documents", "/{100}", str(folder).rjust(100, "/"))
         public.start_nodes()
 
         def status():

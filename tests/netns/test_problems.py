@@ -9,7 +9,6 @@ import pytest
 from browser import CHROMIUM, Browser
 from cluster import HELLOWORLD, wait_until
 from problems import ids, listed, samples, wait_shown, wait_told
-from releases import VIPD_0_2
 
 BROKEN = "[web]\nno such key\n"
 HOLDER = """
@@ -170,24 +169,6 @@ def test_what_all_nodes_see_is_not_told(cluster):
     wait_until(lambda: observer.status()["cluster"]["warning"], "the mistake is told")
     [told] = observer.status()["cluster"]["problems"]
     assert (told["id"], told["nodes"]) == ("service-file", [node.address])
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_2, reason="git does not have version 0.2.0")
-def test_an_old_node_is_not_known_and_passes_on_what_others_tell(cluster):
-    prepare(cluster)
-    old, (observer, sick) = cluster.master, cluster.nodes
-    old.vipd = old.spawn("vipd-old", [VIPD_0_2] + old.vipd_command(services_dir="")[1:])
-    offer(sick, "broken", BROKEN)
-    start(observer)
-    start(sick)
-    wait_told(observer, sick, {"service-file"})
-    [unknown] = observer.status()["cluster"]["unknown"]
-    assert unknown["nodes"] == [old.address] and "too old" in unknown["text"]
-    findings = observer.vipctl("doctor", "--all")["findings"]
-    assert any("too old" in f["text"] and f["severity"] == "warning" for f in findings)
-    assert old.status()["verdict"] == "ok"
-    assert any("too old to list" in f["text"] for f in old.vipctl("doctor")["findings"]), "vipctl does not guess"
 
 
 def test_a_host_that_does_not_come_back_from_a_power_cut_is_not_known(cluster):

@@ -8,11 +8,10 @@ import socket
 import ssl
 
 import pytest
-from cluster import VIPD, Cluster, wait_until
+from cluster import Cluster, wait_until
 from namespace import inside
 from public import reloads
-from releases import VIPD_0_6
-from sites import DAY, SHOP, Signer, Sites
+from sites import DAY, Signer, Sites
 
 NEWEST = os.environ.get("VIPD_HAPROXY")
 WITH_NEWEST = [pytest.mark.long, pytest.mark.skipif(not NEWEST, reason="VIPD_HAPROXY is unset; tests/run long sets it")]
@@ -127,24 +126,3 @@ def test_a_renewal_must_keep_its_chain(sites):
     [(file, why)] = wait_until(lambda: reported(sites, "unfit"), "the file is reported").items()
     assert file.endswith(lost) and "full chain" in why
     wait_served(sites, {lost: put(sites, lost, lost, signer=middle, chain=middle.root)})
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_6, reason="git does not have version 0.6.0")
-def test_an_upgrade_to_the_list_and_back_fails_no_visit():
-    with Cluster(nodes=2) as cluster:
-        sites = Sites(cluster).start(program=VIPD_0_6)
-        sites.run_app("web", 8080)
-        sites.expose("web:8080", SHOP)
-        for program in VIPD, VIPD_0_6:
-            before, statuses = reloads(sites.folder), set()
-            with sites.connect() as s:
-                s.sendall(f"POST / HTTP/1.1\r\nHost: {SHOP}\r\nContent-Length: 2\r\n\r\na".encode())
-                sites.public.stop_vipd()
-                sites.start_public(program)
-                wait_until(lambda: statuses.add(sites.curl("/").status) or reloads(sites.folder) > before,
-                           "HAProxy has reloaded", 60)
-                s.sendall(b"b")
-                assert b" 200 " in s.recv(1000)
-            assert statuses | {sites.curl("/").status} == {200}
-            assert ("crt-list" in (sites.folder / "config/pool-public.cfg").read_text()) == (program == VIPD)

@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import shutil
 import signal
 import threading
 import time
@@ -11,7 +12,7 @@ import time
 import pytest
 from cluster import REPO, VIPD, Cluster, wait_until
 from public import ask_haproxy
-from releases import VIPD_0_7, VIPD_0_8
+from releases import LAST_VIPD, RECORDS
 from sites import SHOP, Sites
 
 CANARY = {8001: 45, 8002: 45, 8003: 1}
@@ -27,14 +28,18 @@ def each_haproxy(request, monkeypatch):
         monkeypatch.setenv("PATH", os.path.dirname(NEWEST), prepend=os.pathsep)
 
 
-def start(cluster, program=VIPD, shares=CANARY, **options):
-    sites = Sites(cluster).start(program=program, slow_start="7s", **options)
+def offer(sites, shares):
     for port, weight in shares.items():
         sites.apps[port] = sites.private.spawn(f"web-{port}", [
             "/usr/bin/python3", REPO / "tests/standin/site_server.py", port, sites.private.address, port])
         (sites.private.dir / f"offers/{port}.conf").write_text(
             f"[web{port}]\nvip = web:80\nport = {port}\n" + f"weight = {weight}\n" * (weight > 1))
     wait_until(lambda: sites.private.api("/v1/table")[0]["usable"] == len(shares), "the VIP has its backends")
+
+
+def start(cluster, program=VIPD, shares=CANARY, **options):
+    sites = Sites(cluster).start(program=program, slow_start="7s", **options)
+    offer(sites, shares)
     sites.expose("web:80", SHOP)
     return sites
 
@@ -182,39 +187,29 @@ def test_an_idle_site_is_read_rarely_and_a_users_pool_never():
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_8, reason="git does not have version 0.8.0")
-def test_no_request_fails_in_an_upgrade_or_a_downgrade():
-    def has_canary():
-        w = weights(sites)
-        return w and w[8001] == w[8002] == 45 * w[8003]
-
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_no_request_fails_in_an_upgrade():
     with Cluster(nodes=2) as cluster:
-        sites = start(cluster, VIPD_0_8)
-        wait_until(has_canary, "0.8.0 has set the weights")
+        sites = start(cluster, LAST_VIPD)
+        wait_weights(sites, CANARY)
         with visitors(sites), send(sites, "/slow?n=8") as lasting:
             sites.public.stop_vipd()
             sites.start_public(slow_start="7s")
-            wait_until(lambda: "streams" not in ask_haproxy(sites.folder / "haproxy.sock", "show backend"),
-                       "HAProxy has one backend for the site")
             wait_weights(sites, CANARY)
             with stalled(sites.apps[8001]):
                 wait_lowered(sites)
-            sites.public.stop_vipd()
-            sites.start_public(program=VIPD_0_8, slow_start="7s")
-            wait_until(has_canary, "0.8.0 has undone the lowered weight")
             assert b" 200 " in lasting.recv(999)
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_7, reason="git does not have version 0.7.0")
-def test_a_site_of_0_7_stays_its_vipctls_own():
+def test_a_stored_site_of_0_6_keeps_its_weights_and_stays_vipctls_own():
     with Cluster(nodes=2) as cluster:
-        sites = start(cluster, VIPD_0_7)
+        sites = Sites(cluster)
+        shutil.copy(RECORDS / "db8af42" / "site" / "documents", sites.public.dir)
+        sites.start(slow_start="7s")
+        offer(sites, CANARY)
         wait_weights(sites, CANARY)
-        for number, program in enumerate([VIPD, VIPD_0_7]):
-            sites.public.stop_vipd()
-            sites.start_public(program=program)
-            wait_weights(sites, CANARY)
-            sites.private.run([VIPD_0_7.replace("agent/vipd", "tools/vipctl"), f"--socket={sites.private.socket}",
-                               "expose", "web:80", f"--https=s{number}.example.com", "--certificate=wild.pem"])
-            assert sites.curl("/").status == 200
+        assert sites.curl("/").status == 200
+        sites.expose("web:80", "other.example.com")
+        wait_weights(sites, CANARY)
+        assert [sites.curl(url).status for url in ("/", "https://other.example.com/")] == [200, 200]

@@ -4,9 +4,8 @@ import contextlib
 import time
 
 import pytest
-from cluster import REPO, VIPCTL, VIPD, Cluster, listening_ports, wait_until
+from cluster import REPO, VIPD, Cluster, listening_ports, wait_until
 from public import ask_haproxy, reloads
-from releases import VIPD_0_8
 from sites import SHOP, Sites
 from timing import unless_stalled
 
@@ -110,23 +109,3 @@ def check_pause():
 
 def test_a_visitor_stays_until_the_server_is_out():
     check_pause()
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_8, reason="git does not have version 0.8.0")
-def test_a_node_of_0_8_serves_both_options():
-    with started(VIPD_0_8) as sites:
-        old, nodes = sites.second.public, (sites.public, sites.second.public)
-        assert "before 0.9.0" not in sites.expose("api:80", "plain.example.com")
-        old_expose = [VIPD_0_8.replace("agent/vipd", "tools/vipctl"), f"--socket={old.socket}", "expose", "api:80",
-                      "--https=plain.example.com", "--certificate=wild.pem"]
-        assert old.run(old_expose).stdout.startswith("unchanged")
-        assert "has a vipd before 0.9.0" in sites.expose("chat:80", SHOP, "--sticky", "--login=ann", input="x")
-        assert "has a vipd before 0.9.0" in sites.private.run([VIPCTL, f"--socket={sites.private.socket}",
-                                                               "expose"]).stderr
-        assert "edited" in old.run(old_expose, check=False).stderr
-        jar = sites.cluster.dir / "jar"
-        ways = [], ["-d", "x", "--http1.1"], ["-H", "Accept: text/event-stream"], ["-H", "Upgrade: websocket"]
-        assert {sites.curl("/", *way, at=at).status for way in ways for at in nodes} == {401}
-        assert len({sites.seen("/", "-u", "ann:x", "-b", jar, "-c", jar, *way, at=at)["app"]
-                    for at in nodes for way in ways[:3] * 2}) == 1

@@ -2,8 +2,7 @@
 """Sites such as *.example.com."""
 import pytest
 import sites as world
-from cluster import Cluster, wait_until
-from releases import VIPD_0_5
+from cluster import wait_until
 from sites import SHOP
 
 WILD = "*.example.com"
@@ -57,20 +56,3 @@ def test_paths_and_options_beside_a_wildcard():
         sites.vipctl("unexpose", WILD)
         wait_until(lambda: sites.curl("https://a.example.com/").status == 404, "it is gone")
         assert "is not for *.example.org" in sites.expose("any:8081", "*.example.org", status=1)
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not VIPD_0_5, reason="git does not have version 0.5.0")
-def test_only_public_nodes_have_to_be_new():
-    with Cluster(nodes=3) as cluster:
-        sites, old = world.Sites(cluster).start(), cluster.nodes[2]
-        sites.run_app("web", 8080)
-        options = dict(kernel="none", masters=None, key_file=sites.key,
-                       contacts=sites.public.address, ingress_dir=old.dir)
-        old.vipd = old.spawn("old", [VIPD_0_5, *old.vipd_command(**options)[1:]])
-        sites.expose("web:8080", WILD)
-        wait_until(lambda: [p["document"]["haproxy"] for p in old.api("/v1/pools")], "the old node reads the pool")
-        old.stop_vipd()
-        old.vipd = old.spawn("old-public", [VIPD_0_5, *old.vipd_command(**options, ingress_public="yes")[1:]])
-        wait_until(lambda: sites.private.api("/v1/pools")[0]["nodes"] == 2, "it is known to be public")
-        assert f"{old.address} is too old" in sites.expose("web:8080", "*.example.org", status=1)

@@ -551,11 +551,6 @@ def in_use(node):
 
 def test_upgraded_under_load(machine):
     version = machine.run("dpkg-query -W -f '${Version}' vipd").stdout
-    # systemd-resolved has read the drop-in of version 0.1.0, which dpkg removes.
-    machine.run("mkdir -p /run/systemd/resolved.conf.d; cd /run/systemd/resolved.conf.d; "
-                "printf '[Resolve]\\nDNS=127.0.0.61\\n' >vipd.conf; systemctl restart systemd-resolved; rm vipd.conf")
-    assert not resolves_others(machine)
-    assert "other names may not resolve" in machine.run("vipctl doctor", check=False).stdout
     before, ipvs = pid(machine), in_use(machine.node)
     load = load_of(machine)
     install(machine, "second")

@@ -20,7 +20,7 @@ NEEDS = {
     "netns/test_failovers.py": "the time for vipd's default time-outs",
     "netns/test_nomad.py": "Nomad",
     "netns/test_other_database.py": "databases",
-    "netns/test_overlay_versions.py": "an earlier release",
+    "netns/test_overlay_versions.py": "the last release",
     "netns/test_page*.py": "a browser",
     "netns/test_routers.py": "Docker",
     "netns/test_year.py": "a minute",
