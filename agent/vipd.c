@@ -13,11 +13,10 @@
 #include "agent/base/version.h"
 #include "agent/daemon.h"
 #include "agent/dns/catcher.h"
-#include "agent/dns/dns.h"
 #include "agent/kernel/forwarding.h"
 #include "agent/sources/services/files.h"
 
-enum mode { MODE_RUN, MODE_CHECK, MODE_EARLY, MODE_FLUSH, MODE_KEEP_SOCKETS };
+enum mode { MODE_RUN, MODE_CHECK, MODE_EARLY, MODE_FLUSH };
 
 struct command_line {
 	int argc;
@@ -25,7 +24,6 @@ struct command_line {
 	const char *path; /* of the configuration file */
 	bool path_given;
 	enum mode mode;
-	pid_t other; /* of MODE_KEEP_SOCKETS */
 };
 
 static void usage(FILE *out)
@@ -45,8 +43,6 @@ static void usage(FILE *out)
 		"      --example-config               print an example configuration and exit\n"
 		"      --flush                        remove everything that vipd made from the "
 		"kernel, and exit\n"
-		"      --keep-sockets=PID             for upgrades: have systemd keep the DNS "
-		"sockets of that vipd, and exit\n"
 		"  -h, --help                         show this help and exit\n"
 		"  -V, --version                      show the version and exit\n\n"
 		"Every setting of the file is an option, too. The option wins over the file:\n");
@@ -109,9 +105,6 @@ static bool program_option(struct command_line *cl, int *i, int *ret_exit)
 		cl->mode = MODE_EARLY;
 	} else if (strcmp(arg, "--flush") == 0) {
 		cl->mode = MODE_FLUSH;
-	} else if (strncmp(arg, "--keep-sockets=", 15) == 0) {
-		cl->mode = MODE_KEEP_SOCKETS;
-		cl->other = atoi(arg + 15);
 	} else if (strcmp(arg, "-c") == 0 || strcmp(arg, "--config") == 0 ||
 		   strncmp(arg, "--config=", 9) == 0) {
 		cl->path = option_value(cl, i, strchr(arg, '='));
@@ -287,19 +280,6 @@ static int bar_vips(const struct config *config)
 	return r < 0;
 }
 
-static int keep_sockets(const struct config *config, pid_t pid)
-{
-	int r;
-
-	setenv("NOTIFY_SOCKET", "/run/systemd/notify", 0);
-	r = dns_keep_sockets_of(pid, &config->dns_listen);
-	if (r < 0)
-		log_error("cannot keep the DNS sockets of process %d: %s; look-ups may fail while "
-			  "vipd restarts",
-			(int)pid, strerror(-r));
-	return r < 0;
-}
-
 int main(int argc, char **argv)
 {
 	struct command_line cl = {.argc = argc, .argv = argv, .path = CONFIG_DEFAULT_PATH};
@@ -327,9 +307,6 @@ int main(int argc, char **argv)
 		break;
 	case MODE_FLUSH:
 		status = flush(config);
-		break;
-	case MODE_KEEP_SOCKETS:
-		status = keep_sockets(config, cl.other);
 		break;
 	case MODE_RUN:
 		status = run(&cl, config);

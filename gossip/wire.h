@@ -227,7 +227,6 @@ struct wire_item {
 			size_t n_metadata;
 			uint64_t age; /* seconds without a path to it, plus one; 0: there is one */
 			uint64_t since_add; /* versions since its owner last gained a neighbour */
-			/* Nodes of 0.6.0 and earlier do not pass these three on. */
 			bool far;
 			bool left;        /* the sender says that the owner has left (absence.c) */
 			bool lapsed;      /* likewise */

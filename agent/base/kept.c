@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/base/kept.h"
 
-#include <dirent.h>
-#include <errno.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <sys/syscall.h>
 #include <systemd/sd-daemon.h>
 
 #include "agent/base/sockaddr.h"
@@ -17,8 +13,6 @@
 #define KEPT_MAX 64
 /* Old datagrams in a socket, which are dropped. */
 #define STALE_MAX 100000
-/* Seconds for which a connection that has sent nothing stays in the kernel: longer than a restart takes. */
-#define SILENT_WAITS 5
 
 static int handed[KEPT_MAX];
 static int n_handed;
@@ -95,50 +89,12 @@ static char *name_of(int fd)
 		sockaddr_port((struct sockaddr *)&own));
 }
 
-/* In the name of this process; 0: this one. */
-static int store(pid_t pid, int fd)
+void kept_add(int fd)
 {
 	AUTO_FREE char *name = name_of(fd);
 	AUTO_FREE char *text = xasprintf("FDSTORE=1\nFDPOLL=0\nFDNAME=%s", name);
 
-	return sd_pid_notify_with_fds(pid, 0, text, &fd, 1);
-}
-
-void kept_add(int fd)
-{
-	(void)store(0, fd);
-}
-
-/* The other vipd resets the connections that it has accepted when it stops. So it gets only those that have sent
- * something, which it answers at once. */
-static int store_for(pid_t pid, int fd)
-{
-	(void)setsockopt(fd, IPPROTO_TCP, TCP_DEFER_ACCEPT, &(int){SILENT_WAITS}, sizeof(int));
-	return store(pid, fd);
-}
-
-int kept_add_from(pid_t pid, const struct sockaddr *address)
-{
-	AUTO_FREE char *path = xasprintf("/proc/%d/fd", (int)pid);
-	AUTO_CLOSE int process = (int)syscall(SYS_pidfd_open, pid, 0);
-	DIR *fds = process < 0 ? NULL : opendir(path);
-	int r = 0;
-
-	if (!fds)
-		return -errno;
-	for (const struct dirent *e; r >= 0 && (e = readdir(fds));) {
-		AUTO_CLOSE int fd = (int)syscall(SYS_pidfd_getfd, process, atoi(e->d_name), 0);
-		struct sockaddr_storage peer;
-
-		if (fd < 0 && errno != EBADF) /* that one was closed meanwhile */
-			r = -errno;
-		else if ((is_bound_to(fd, address, SOCK_DGRAM) ||
-				 is_bound_to(fd, address, SOCK_STREAM)) &&
-			 getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof(peer)}) < 0)
-			r = store_for(pid, fd);
-	}
-	closedir(fds);
-	return r < 0 ? r : 0;
+	(void)sd_pid_notify_with_fds(0, 0, text, &fd, 1);
 }
 
 static void forget(int fd)

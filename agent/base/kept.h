@@ -15,9 +15,6 @@ int kept_take(const struct sockaddr *address, int type);
 int kept_take_unread(const struct sockaddr *address, int type);
 /* Gives systemd a copy of a socket. */
 void kept_add(int fd);
-/* Gives systemd copies of the sockets with which another vipd listens at this address, as if that one had done it. Needs
- * root and Linux 5.6. 0 or a negative errno. */
-int kept_add_from(pid_t pid, const struct sockaddr *address);
 /* Closes a socket; and systemd's copy, too, unless kept_end() was called. */
 void kept_close(int fd);
 /* Closes the sockets that nobody has taken, because the configuration has changed. */

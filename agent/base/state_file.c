@@ -882,11 +882,6 @@ void state_file_add(struct state_file *f, const char *bytes, size_t n)
 	pthread_mutex_unlock(&lock);
 }
 
-bool state_file_has_changes(const struct state_file *f)
-{
-	return f->n_added > 0;
-}
-
 void state_file_set_time(struct state_file *f, uint64_t time)
 {
 	pthread_mutex_lock(&lock);

@@ -7,8 +7,7 @@
  * content or the new one, and the event loop never waits for the disk. A write that fails is repeated until it works.
  *
  * A large file need not be written whole each time. Its owner can add bytes to the content that override earlier ones.
- * These go to PATH.changes (state_changes.h), until they are as many as PATH has. Releases that know only PATH read an
- * older content. Since such a release may follow, owners write the file whole when vipd stops.
+ * These go to PATH.changes (state_changes.h), until they are as many as PATH has.
  *
  * Nothing that vipd could not read is destroyed. A damaged file is renamed to PATH.damaged-N. One that cannot be read
  * now, or that a later version has written, stays, and is not replaced for as long as it is there.
@@ -107,8 +106,6 @@ void state_file_save(struct state_file *f, void *content);
 bool state_file_takes_changes(struct state_file *f);
 /* Adds a copy of these bytes to the end of the last content. A reader gets all of them or none. */
 void state_file_add(struct state_file *f, const char *bytes, size_t n);
-/* Returns whether bytes were read from PATH.changes or added, since the last state_file_save(). */
-bool state_file_has_changes(const struct state_file *f);
 /* Sets the modification time that the file has with the last saved content, in seconds since 1970. While the file still
  * has an older content, it keeps its time. */
 void state_file_set_time(struct state_file *f, uint64_t time);

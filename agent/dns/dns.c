@@ -861,18 +861,6 @@ int dns_new(const char *zone, struct dns **ret)
 	return 0;
 }
 
-int dns_keep_sockets_of(pid_t pid, const struct endpoints *listen)
-{
-	struct sockaddr_storage address;
-	int r = 0;
-
-	for (size_t i = 0; i < listen->n && r == 0; i++) {
-		address_of(&listen->list[i], &address);
-		r = kept_add_from(pid, (struct sockaddr *)&address);
-	}
-	return r;
-}
-
 /* A query that was put off does not count: this vipd learns nothing more. */
 static bool is_looking_up(const struct client *c)
 {

@@ -58,10 +58,6 @@ void dns_set_backends(struct dns *d, const struct kernel_state *wanted);
 /* The names for all instances list the backends of this table from now on. It takes a share of the table. */
 void dns_set_table(struct dns *d, const struct vip_table *table);
 
-/* Has systemd keep the sockets of another vipd for the next one. Versions before 0.4.0 do not see to that themselves. As
- * kept_add_from(). */
-int dns_keep_sockets_of(pid_t pid, const struct endpoints *listen);
-
 /* The server counts the look-ups of these names. The main loop says which they are. */
 struct gone_names *dns_gone_names(const struct dns *d);
 struct dns_stats dns_stats(struct dns *d);

@@ -307,7 +307,6 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 		return 0;
 	}
 	free(STEAL(r->applied));
-	/* At vipd's start, the interface may work already, by an earlier release's address. Step 0 would fail look-ups. */
 	r->step = x > 0 && r->n_registrations > 0 ? 0 : 1;
 	return on_answer(answer, r, NULL);
 }

@@ -18,9 +18,6 @@ enum severity {
 	_SEVERITY_N,
 };
 
-/* The check of mistakes in service files. */
-#define FINDINGS_FILES "service files"
-
 struct findings {
 	json_object *list;
 	const char *check; /* the one that runs */

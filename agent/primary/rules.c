@@ -259,12 +259,8 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	if (has_conflict(r, v))
 		return (struct primary_outcome){
 			PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
-	/*
-	 * There is no usable primary. If the nodes of the recorded primary (`holder`) and of `other` both run an
-	 * earlier release, one failed health check is enough for that: such nodes fail over before they announce it.
-	 */
-	if (!holder || !holder->passes || holder->forced || primary_awaits_standby(r, v) ||
-		(holder->old && holder->shaky && other && other->old)) {
+	/* There is no usable primary. */
+	if (!holder || !holder->passes || holder->forced || primary_awaits_standby(r, v)) {
 		if (!other)
 			return (struct primary_outcome){PRIMARY_MISSING, holder};
 		if (is_free)

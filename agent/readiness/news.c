@@ -132,8 +132,8 @@ static enum origin update_port(struct port_memory *m, const struct detections *d
 
 /*
  * Measures how long a backend has accepted no connections, where its own node does not: for unanswered test handshakes,
- * and for an accept queue in a container or on a node of version 0.2.0. Returns the time from which the backend counts
- * as halted, or UINT64_MAX if it is not stuck.
+ * and for an accept queue in a container. Returns the time from which the backend counts as halted,
+ * or UINT64_MAX if it is not stuck.
  */
 static nsec_t time_stuck(struct port_memory *m, const struct detections *d, nsec_t now)
 {

@@ -68,13 +68,6 @@ struct arena;
 /* Copies the options into a table's arena. Returns NULL if none is set. */
 const struct backend_options *options_keep(struct arena *arena, const struct backend_options *o);
 
-/* Returns whether the backend must be hidden from nodes of version 0.1.0. They ignore these options, and would write to
- * a replica, or connect to the wrong host. */
-static inline bool options_hide_backend(const struct backend_options *o)
-{
-	return o && (o->primary || o->elsewhere);
-}
-
 enum option_type {
 	/* The value is a byte: 0 for no, 1 for yes, and 2 for `words[0]` if the option has such a word. */
 	OPTION_SWITCH,

@@ -171,12 +171,6 @@ static bool walk_owner(struct record_walk *walk, const struct vip_owner *o)
 	return true;
 }
 
-/* A node of version 0.1.0 would take a tenant's service for the operator's. */
-static bool is_hidden(const struct vip_backend *b)
-{
-	return options_hide_backend(b->options) || notes_or_none(b->notes)->origin.instance;
-}
-
 static bool walk_table(struct record_walk *w)
 {
 	const struct vip_table *t = w->table;
@@ -186,9 +180,6 @@ static bool walk_table(struct record_walk *w)
 	while (w->vip < w->n_vips) {
 		const struct vip *vip = &w->vips[w->vip];
 
-		while (w->backend < vip->n_backends &&
-			is_hidden(&vip->backends[w->backend]))
-			w->backend++;
 		if (vip->name && !w->named && w->backend < vip->n_backends) {
 			w->named = true;
 			return walk_name(w, vip);
@@ -281,7 +272,7 @@ static struct text get_text(struct reader *r)
 	return get_text_up_to(r, RECORD_TEXT_MAX);
 }
 
-/* A field that version 0.1.0 does not read. A record is no worse without it, so all versions agree on which are sound. */
+/* Reads an optional text at the end of a record. The record is sound even if this text is not. */
 static struct text get_later_text(const struct reader *r)
 {
 	struct reader copy = *r;

@@ -21,8 +21,8 @@
  * `flags`: bits 0 and 1 are the weight's reason, bit 2 says that the local form follows, since it
  * is another one, bit 3 that the agent follows, since its address is not the backend's, bit 4 that an enum refusal
  * (one byte) follows, bit 5 that the master does not reach the agent, bit 6 that options follow, as a text
- * (options.h), and bit 7 is vip_backend.by_marathon. Backends that nodes of version 0.1.0 must not use have no record. `owner` is for those without
- * tasks (vip_table.left); its name may be empty. Texts are a length of two bytes and so many bytes, none of them 0.
+ * (options.h), and bit 7 is vip_backend.by_marathon. `owner` is for those without tasks (vip_table.left); its name may
+ * be empty. Texts are a length of two bytes and so many bytes, none of them 0.
  *
  * Later versions may add to this. A node keeps every record with a sound key length and passes it on, whether
  * it understands it or not. Records with a key that is not drawn above are no part of its own table; of

@@ -55,7 +55,7 @@ enum router_fault {
 };
 
 struct router {
-	/* The name is empty if the routes come from no router, or from a node of version 0.2.0. */
+	/* The name is empty if the routes come from no router. */
 	const char *name;
 	int64_t priority;
 	/* With `tls`, the router is only for HTTPS. With `redirects`, it redirects plain HTTP to HTTPS. */

@@ -652,12 +652,3 @@ bool traefik_has_routes(const struct traefik_routers *routers)
 			return true;
 	return false;
 }
-
-bool traefik_is_public(const struct traefik_routers *routers)
-{
-	for (size_t i = 0; i < routers->n; i++)
-		if (traefik_has_pages(&routers->list[i].router) &&
-			!router_is_public(&routers->list[i].router))
-			return false;
-	return true;
-}

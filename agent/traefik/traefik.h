@@ -49,8 +49,6 @@ bool traefik_needs_port(const struct router *r);
 bool traefik_has_pages(const struct router *r);
 /* Returns whether traefik_has_pages() holds for any of the routers. */
 bool traefik_has_routes(const struct traefik_routers *routers);
-/* Returns whether a pool with the default policy publishes all routers that serve pages. */
-bool traefik_is_public(const struct traefik_routers *routers);
 
 bool traefik_is_label(const char *key);
 bool traefik_is_of_router(const char *key);

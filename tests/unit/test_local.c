@@ -370,15 +370,15 @@ static void test_what_tags_mean(void **state)
 			"routes external shop.example.com/\n", "wrong"},
 		{"'vipd.host=a.com'", ".routes:80 ", "wrong"},
 		{"'traefik.http.routers.r.rule=Host(`a.com`,`b.com`) && PathPrefix(`/api`)'",
-			"routes traefik a.com/api b.com/api\n", "wrong"},
-		{"'traefik.http.routers.r.rule=Host(`a.com`) || Path(`/x`)'",
-			"this label has Path,", "routes "},
+			" a.com/api b.com/api\n", "wrong"},
+		{"'traefik.http.routers.r.rule=Host(`a.com`) || Path(`/x`)'", "fault=rule",
+			"31000"},
 		{"'traefik.http.routers.r.rule=Host(`a.com`)', 'traefik.enable=false'", "address",
 			"tagged"},
 		{"'traefik.http.routers.r.rule=Host(`a.com`)', "
 		 "'traefik.http.middlewares.m.basicauth.users=secret'",
-			"restricts access", "routes "},
-		{"'traefik.frontend.rule=Host:a.com;PathPrefix: '", "in its syntax", "routes "},
+			"fault=unused", "31000"},
+		{"'traefik.frontend.rule=Host:a.com;PathPrefix: '", "fault=rule", "31000"},
 		{"'vipd.host=a.com,b/'", "has no host name", "routes "},
 		{"'vipd.vip=a:1/udp', 'vipd.vip=a:1'", "udp 31000 a:1", "wrong"},
 		{"'vipd.vip=a:1/TCP', 'vipd.protocol=udp'", "tcp 31000 a:1", "udp"},
@@ -393,7 +393,7 @@ static void test_what_tags_mean(void **state)
 			"31000"},
 		{"'traefik.http.routers.r.rule=Host(`a.com`)', "
 		 "'traefik.http.routers.r.middlewares=x'",
-			"with=x a.com/", "\nroutes "},
+			"with=x a.com/", "\nwhy "},
 		{"'traefik.http.routers.r.rule=Host(`a.com`) && Path(`/`)', 'vipd.host=b.com'",
 			"vipd.host has no effect", "b.com"},
 		{"'urlprefix-/x'", "address", "tagged"},
@@ -917,15 +917,14 @@ static void test_which_port_of_a_container(void **state)
 			{"several ports", "fix name one"}, "180"},
 		{ROUTER("a") TO_PORT("a", 9000) ROUTER("b") TO_PORT("b", 9001),
 			PUBLISHED(9000, "") PUBLISHED(9001, ""),
-			{"tcp 19000 ", "tcp 19001 ", "routes traefik a/\n", "routes traefik b/\n"},
-			"wrong"},
+			{"tcp 19000 ", "tcp 19001 ", " a/\n", " b/\n"}, "wrong"},
 		{ROUTER("a"), PUBLISHED(3000, "") PUBLISHED(9090, ""), {"tcp 13000 "}, "19090"},
 		{ROUTER("a"), EXPOSED(3000) PUBLISHED(9090, ""), {"fault=which-port"}, "19090"},
 		{ROUTER("a") "'traefik.port': '81'", PUBLISHED(80, "") PUBLISHED(81, ""),
 			{"fault=outdated"}, "tcp 181"},
-		{ROUTER("a"), EXPOSED(3000), {"fault=not-published"}, "routes "},
+		{ROUTER("a"), EXPOSED(3000), {"fault=not-published"}, ".routes:"},
 		{ROUTER("a") "'vipd.vip': 'a:9090'", PUBLISHED(3000, "") PUBLISHED(9090, ""),
-			{"19090 a:9090", "routes traefik a/"}, ".routes:"},
+			{"19090 a:9090", "\nrouters router=a "}, ".routes:"},
 	};
 	struct host h = host_new(1);
 
@@ -1496,7 +1495,6 @@ static void test_a_crashed_container_reserves_no_name(void **state)
 	answer(&w.a, "/v1.41/containers/json", "[]");
 	answer(&w.a, "/v1.41/containers/c1/json", "{'State': {'Status': 'exited', 'ExitCode': 2}}");
 	assert_true(read_at(&w.a, &driver_docker, NULL, NOW));
-	/* Earlier releases skip a line that begins with this word. */
 	HAS(&w.a, "\ncrashed tcp 4000 web:80 one 0\n");
 	LACKS(&w.a, "tagged");
 	w.now = NOW + OWNERS_KEPT + 1;

@@ -40,16 +40,14 @@ static void test_lines_of_a_file(void **state)
 			"service tcp 1 a:1 a 9\nwith backup=yes weight=100 affinity=client "
 			"prefer=zone\n"},
 		{"primary = true\ncheck = /bin/true\n",
-			"offer tcp 1 a:1 a 9 new\nwith primary=yes shaky=yes says=ok\n"},
-		/* An earlier release skips "primary=any". It needs "primary=yes" too, or it would use all servers at
-		 * once. */
-		{"primary = Any\n", "offer tcp 1 a:1 a 9 new\nwith primary=yes primary=any "
+			"service tcp 1 a:1 a 9 new\nwith primary=yes shaky=yes says=ok\n"},
+		{"primary = Any\n", "service tcp 1 a:1 a 9 new\nwith primary=yes primary=any "
 				    "shaky=yes says=ok\n"},
 		{"primary = any\nprotocol = udp\n",
 			"f:1: [a]: primary = any needs a check for UDP\n"},
 		{"primary = all\n", "f:3: primary: \"all\" is neither yes nor no nor any\n"},
-		{"address = 10.0.0.50\n", "offer tcp 1 a:1 a 9 new\nat 10.0.0.50\n"},
-		{"address = 10.0.0.50\nprotocol = udp\n", "offer udp 1 a:1 a 9\nat 10.0.0.50\n"},
+		{"address = 10.0.0.50\n", "service tcp 1 a:1 a 9 new\nat 10.0.0.50\n"},
+		{"address = 10.0.0.50\nprotocol = udp\n", "service udp 1 a:1 a 9\nat 10.0.0.50\n"},
 		{"address = 10.0.0.5\n", "service tcp 1 a:1 a 9\n"},
 		{"weight = 0\n", "f:3: weight: \"0\" is not between 1 and 100\n"},
 		{"weight = 101\n", "f:3: weight: \"101\" is not between 1 and 100\n"},
@@ -75,7 +73,7 @@ static void test_lines_of_a_file(void **state)
 static void test_a_document_keeps_its_meaning(void **state)
 {
 	static const char text[] = "address 10.0.0.5\nzone r1\n"
-				   "offer tcp 1 a:1 a 9 ok\nat 10.0.0.50\n"
+				   "service tcp 1 a:1 a 9 ok\nat 10.0.0.50\n"
 				   "with primary=yes weight=3 shaky=yes reign=2,1,0\n"
 				   "service tcp 2 b:2 b 9\n";
 	/* The reader must skip lines and options that a later version may add. */
@@ -141,24 +139,6 @@ static struct vip_table *published(const struct vip_table *t)
 	return copy;
 }
 
-static void test_what_old_nodes_must_not_use_is_not_published(void **state)
-{
-	struct vip_table *t =
-		table_of_nodes((const char *[]){"address 10.0.0.1\n"
-						"offer tcp 1 1.1.1.1:1 a 9 ok\nwith primary=yes\n"
-						"offer tcp 2 1.1.1.2:1 b 9 ok\nat 10.0.0.50\n"
-						"service tcp 3 1.1.1.2:1 c 9\nwith weight=2\n",
-				       NULL},
-			0);
-	struct vip_table *copy = published(t);
-	AUTO_FREE char *list = table_list(copy);
-
-	assert_int_equal(vip_table_count_backends(t), 3);
-	assert_string_equal(list, "tcp 1.1.1.2:1: 10.0.0.1:3*1");
-	vip_table_free(t);
-	vip_table_free(copy);
-}
-
 #define DOMAIN "'domain': {'fault_domain': {'region': {'name': 'eu'}, 'zone': {'name': 'eu-1'}}}"
 #define LABELS                                                                                    \
 	"[{'key': 'vipd.weight', 'value': '3'}, {'key': 'vipd.prefer', 'value': 'zone'}, "        \
@@ -216,7 +196,6 @@ int main(void)
 		cmocka_unit_test(test_lines_of_a_file),
 		cmocka_unit_test(test_a_document_keeps_its_meaning),
 		cmocka_unit_test(test_a_living_node_that_finds_it_healthy_speaks_for_a_machine),
-		cmocka_unit_test(test_what_old_nodes_must_not_use_is_not_published),
 		cmocka_unit_test(test_labels_and_fault_domains_of_a_document),
 		cmocka_unit_test(test_labels_and_fault_domains_of_a_stream),
 	};

@@ -160,14 +160,12 @@ static struct placement decide(struct candidate self, struct candidate other, bo
 	return pool_rules_decide(&view, &(struct holder_memory){0}, NOW);
 }
 
-static void test_two_ranks_yield_to_any_older_node_that_runs_the_pool(void **state)
+static void test_a_node_that_lacks_a_port_does_not_yield_to_a_drained_one(void **state)
 {
 	const struct candidate self = {.serving = SERVING_PARTLY, .ready = true, .holds_address = true};
 	struct candidate other = {.serving = SERVING_WHOLE, .drained = true, .ready = true};
 
 	assert_true(decide(self, other, false).address);
-	other.knows_no_ranks = true;
-	assert_false(decide(self, other, false).address);
 	other.serving = SERVING_FAILED;
 	assert_true(decide(self, other, false).address);
 }
@@ -334,7 +332,7 @@ int main(void)
 		cmocka_unit_test(test_address),
 		cmocka_unit_test(test_pools_spread),
 		cmocka_unit_test(test_an_earlier_version_stays_until_another_node_runs),
-		cmocka_unit_test(test_two_ranks_yield_to_any_older_node_that_runs_the_pool),
+		cmocka_unit_test(test_a_node_that_lacks_a_port_does_not_yield_to_a_drained_one),
 		cmocka_unit_test(test_ranks_are_reported_as_failures),
 		cmocka_unit_test(test_a_floating_address_waits_for_the_pause_time_but_not_after_a_goodbye),
 		cmocka_unit_test(test_a_holder_that_was_replaced_is_not_waited_for),

@@ -124,22 +124,6 @@ static void test_later_version(void **state)
 	ports_done(&p);
 }
 
-/* As release 0.2.0 writes it. */
-static void test_earlier_version(void **state)
-{
-	static const uint8_t bytes[] = {1, 8, 15, 0, 0, 0, 0, 0, 0, 0, 5, 4, 10, 0, 0, 1, 0, 1, 0, 80,
-		6 << 4 | 2 << 1, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 1};
-	struct ports p;
-
-	assert_int_equal(ports_decode(bytes, sizeof(bytes), &p), 0);
-	assert_int_equal(p.n, 1);
-	assert_int_equal(p.n_peers, 0);
-	assert_int_equal(p.words[0].state, PORT_FULL);
-	assert_int_equal(p.words[0].conduct, CONDUCT_STUCK);
-	assert_int_equal(p.words[0].queue, QUEUE_UNTIMED);
-	ports_done(&p);
-}
-
 static void test_peers_that_fit(void **state)
 {
 	struct port_word w = word("10.0.0.1", 80, IPPROTO_TCP, 1);
@@ -186,7 +170,6 @@ int main(void)
 		cmocka_unit_test(test_none),
 		cmocka_unit_test(test_too_many),
 		cmocka_unit_test(test_later_version),
-		cmocka_unit_test(test_earlier_version),
 		cmocka_unit_test(test_peers_that_fit),
 		cmocka_unit_test(test_refuses),
 	};

@@ -441,9 +441,6 @@ static void test_servers_of_earlier_releases_are_followed(void **state)
 	expect(g, "p-s", PRIMARY_UNTAKEN, "000");
 	g->servers[0].reign = 7;
 	expect(g, "p-s", PRIMARY_SERVED, "1xx");
-	g->servers[0].shaky = true;
-	expect(g, "pps", PRIMARY_UNTAKEN, "0xx");
-	g->servers[0].shaky = false;
 	g->servers[1].reign = 8;
 	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
 	expect(g, "--p", PRIMARY_SERVED, "xx1");

@@ -118,7 +118,6 @@ static void report(uint64_t id, enum gossip_status status)
 		.status = status,
 		.n_addresses = 1,
 		.by_majority = true,
-		.tells_problems = true,
 		.addresses = {{AF_INET, {10, 0, (uint8_t)(id >> 8), (uint8_t)id}}}};
 
 	w.now += NSEC_PER_SEC;

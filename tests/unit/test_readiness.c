@@ -263,7 +263,7 @@ static void test_newcomer_refuses(void **state)
 	assert_int_equal(n_changed(f), 1);
 }
 
-/* ... for a second at most: its vipd may be too old to say anything. */
+/* ... for a second at most: its vipd may never say anything. */
 static void test_newcomer_of_old_vipd(void **state)
 {
 	struct fixture *f = *state;
@@ -843,7 +843,7 @@ static void test_a_queue_stays_halted_until_its_node_reports_otherwise(void **st
 	assert_false(backup_is_awake(f, 200 * S));
 }
 
-/* Its node is of an earlier release, or the queue is in a container. */
+/* The queue is in a container, so its node does not time it. */
 static void test_this_node_times_a_queue(void **state)
 {
 	struct fixture *f = *state;

@@ -96,14 +96,14 @@ static void test_checks(void **state)
 {
 	check("[a]\nvip = a:1\ncheck = tcp\n[b]\nvip = b:2\ncheck = http:/health?a=b\n"
 	      "[c]\nvip = c:3\ncheck = /bin/x a=b | grep '#1;' ; says yes\n",
-		"offer tcp 1 a:1 a 9 new\noffer tcp 2 b:2 b 9 new\noffer tcp 3 c:3 c 9 new\n", "");
+		"service tcp 1 a:1 a 9 new\nservice tcp 2 b:2 b 9 new\nservice tcp 3 c:3 c 9 new\n", "");
 	check("[a]\nvip = a:1\ncheck = htpp:/health\n", "",
 		"f:3: check: \"htpp:/health\" is neither tcp nor http:/PATH nor the path of a "
 		"command; write a program with its full path, which \"which NAME\" shows, or one of "
 		"grpc, postgres, patroni, redis, sentinel, mariadb, mysql, galera\n");
 	check("[a]\nvip = a:1\ncheck = Postgres\n[b]\nvip = b:2\ncheck = redis  '/a b'\n"
 	      "[c]\nvip = c:3\ncheck = mysql -psecret\n",
-		"offer tcp 1 a:1 a 9 new\noffer tcp 2 b:2 b 9 new\n",
+		"service tcp 1 a:1 a 9 new\nservice tcp 2 b:2 b 9 new\n",
 		"f:9: check: only the full path of a file, with user and password, may follow "
 		"mysql\n");
 	is_trusted = false;
@@ -111,7 +111,7 @@ static void test_checks(void **state)
 		"f:3: check: the check of a database may only be in a file and a directory that "
 		"belong to root and that nobody else can write\n");
 	check("[a]\nvip = a:1\ncheck = /bin/x\n[b]\nvip = b:2\ncheck = http:/\n",
-		"offer tcp 2 b:2 b 9 new\n",
+		"service tcp 2 b:2 b 9 new\n",
 		"f:3: check: a command may only be in a file and a directory that belong to root "
 		"and that nobody else can write\n");
 	is_trusted = true;
@@ -167,7 +167,6 @@ static void check_line(const char *line, const char *wanted, const char *said)
 	if (asks) {
 		again = offered_to_state(&l);
 		assert_string_equal(again, state);
-		assert_non_null(strstr(state, " /bin/false\n")); /* for older versions */
 		*strchr(++asks, '\n') = '\0';
 	}
 	assert_string_equal(
@@ -262,7 +261,7 @@ static void test_backup_if_primary(void **state)
 		offered_set_backups(&l);
 		document = offered_to_text(&l);
 		assert_non_null(strstr(document,
-			rows[i].backup ? "r:1 r 0\nwith backup=yes\n" : "r:1 r 0\noffer "));
+			rows[i].backup ? "r:1 r 0\nwith backup=yes\n" : "r:1 r 0\nservice "));
 		assert_null(strstr(document, "if primary"));
 	}
 	offered_done(&l);
@@ -273,17 +272,18 @@ static void test_backup_if_primary(void **state)
 
 static void test_the_state_of_an_earlier_release(void **state)
 {
-	static const char text[] = "address 10.0.0.5\n"
-				   "offer tcp 1 a:1 a 9 ok\nwith primary=yes reign=1,1,0\n"
+	static const char rest[] = "tcp 1 a:1 a 9 ok\nwith primary=yes reign=1,1,0\n"
 				   "from 00000000000000ab http:/primary\ntarget 172.17.0.2 80\n"
 				   "service tcp 1 b:1 b 9 bad\nwith backup=yes\n"
 				   "from 00000000000000ab /bin/false\n";
+	AUTO_FREE char *text = xasprintf("address 10.0.0.5\noffer %s", rest);
+	AUTO_FREE char *wanted = xasprintf("address 10.0.0.5\nservice %s", rest);
 	AUTO_FREE char *again = NULL;
 	struct offered_list l;
 
 	offered_from_state(&l, text);
 	again = offered_to_state(&l);
-	assert_string_equal(again, text);
+	assert_string_equal(again, wanted);
 	offered_done(&l);
 }
 

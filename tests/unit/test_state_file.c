@@ -321,7 +321,7 @@ static void test_changes_follow_a_large_file_until_they_outgrow_it(void **state)
 	assert_true(add(f, "b") && add(f, "c"));
 	assert_true(stat("file.changes", &st) == 0 && (st.st_mode & 0777) == 0600);
 	assert_end(&changing, "abc");
-	assert_end(&checked, "a"); /* An older release does not read the file of changes. */
+	assert_end(&checked, "a"); /* The main file alone lacks the changes. */
 	assert_true(add(f, much));
 	assert_false(state_file_takes_changes(f));
 	assert_true(store(f, "small"));
@@ -394,8 +394,8 @@ static void test_changes_that_are_damaged_in_the_middle_are_set_aside(void **sta
 	state_file_free(f);
 }
 
-/* "file.changes" holds what was appended to one version of the main file, and must be ignored with any other. An older
- * release leaves such a stale file behind, and so does a power cut right after the main file was replaced. */
+/* "file.changes" holds what was appended to one version of the main file, and must be ignored with any other. A power
+ * cut right after the main file was replaced leaves such a stale file behind. */
 static void test_changes_of_another_content_do_not_count(void **state)
 {
 	struct state_file *f = store_large(&changing, "a");
@@ -467,7 +467,7 @@ static void test_steps_have_their_own_time_and_are_merged_at_the_end(void **stat
 	store_at(f, "ab", 2000);
 	store_at(f, "abc", 3000);
 	assert_end_at(&stepping, "abc", 3000);
-	assert_end_at(&plain, "a", 1000); /* An older release does not read the file of changes. */
+	assert_end_at(&plain, "a", 1000); /* The main file alone lacks the changes. */
 	state_file_free(f);
 	assert_end_at(&plain, "abc", 3000);
 	assert_text("file.changes", "(missing)");

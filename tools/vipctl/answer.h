@@ -48,7 +48,7 @@ const char *after_suffix(const char *vip);
 /* Whether an answer with a "source", such as that of /v1/status, is of a vipd that has only services. */
 bool is_without_mesos(json_object *answer);
 
-/* Of a VIP: "ok", "failing", ...; also of an older vipd, and "draining" for one that has left the table. */
+/* Of a VIP: "ok", "failing", ...; or "draining" for one that has left the table. */
 const char *get_standing(json_object *vip);
 /* 0 if nothing is wrong with it; greater, the worse it is. */
 int standing_rank(json_object *vip);

@@ -41,7 +41,7 @@ static const char *find_lack(json_object *instance, json_object *holder)
 
 /*
  * Returns whether the pool's floating address will move from its current node, `holder`, to one that has all of that
- * node's certificate files. Such a node is preferred, unless a candidate runs an older release, which does not report
+ * node's certificate files. Such a node is preferred, unless the report of a candidate was shortened, and lacks
  * its files ("copies").
  */
 static bool has_good_successor(json_object *pool, json_object *holder)

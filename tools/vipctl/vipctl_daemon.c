@@ -106,8 +106,7 @@ static void show_source(
 	const char *mode = get_text(publisher, "mode", "");
 	bool has_tasks = get_bool(table, "left_out_known") &&
 			 strcmp(get_text(source, "kind", ""), "services") != 0;
-	/* An older vipd has only the counts of each address family. */
-	json_object *once = get(table, "distinct") ?: table;
+	json_object *once = get(table, "distinct");
 	char unchanged[32], a[48], b[48], c[48];
 
 	if (strcmp(mode, "following") == 0)
@@ -501,7 +500,7 @@ static void add_vip(struct columns *c, const char *vip)
 		columns_add(c, "%s", vip);
 }
 
-/* Of an older vipd, too. NULL: there is nothing to say. */
+/* A draining VIP has only "reason". Returns NULL if there is nothing to say. */
 static const char *text_of(json_object *o)
 {
 	return get_text(o, "text", get_text(o, "reason", get_text(o, "problem", NULL)));

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/inspect/old_keys.h"
 #include "answer.h"
 #include "show.h"
 #include "tools/vipctl/doctor/facts.h"
@@ -36,8 +35,6 @@ static void show_json(const struct findings *f)
 {
 	json_object *o = json_object_new_object();
 
-	FOR_ITEMS (finding, f->list)
-		old_keys_add(finding, OLD_KEYS_FINDING, finding);
 	json_object_object_add(o, "ok", json_object_new_boolean(f->worst < SEVERITY_WARNING));
 	json_object_object_add(o, "worst", json_object_new_string(severity_name(f->worst)));
 	json_object_object_add(o, "findings", json_object_get(f->list));

@@ -176,20 +176,11 @@ static int ask_settled(const struct options *o, json_object *what, json_object *
 
 static void show_proxy(json_object *drain)
 {
-	json_object *old = get(drain, "not_obeying");
-	size_t n = get_length(old);
-
 	if (!get_bool(get(drain, "drained"), "by_proxy"))
 		return;
 	printf("vipd on %s does not answer. The other nodes keep the drain until it does;\n"
 	       "clients on that host itself are not moved.\n",
 		get_text(drain, "node", "?"));
-	if (n == 0)
-		return;
-	printf("%zu node%s an older vipd: %s%s. There the drain only moves a primary,\n"
-	       "and only to a server whose own vipd is upgraded.\n",
-		n, n == 1 ? " runs" : "s run",
-		json_object_get_string(json_object_array_get_idx(old, 0)), n > 1 ? ", ..." : "");
 }
 
 /* Negative: the drain has no such time. */
@@ -354,7 +345,6 @@ int run_drain(const struct options *o, int argc, char **argv)
 	struct drain_options d = {0};
 	json_object *what = NULL, *drain = NULL;
 	int status = parse(o, "drain", argc, argv, &d);
-	bool ignored;
 
 	if (!status) {
 		tell_closing(o->socket, d.target, false);
@@ -370,11 +360,6 @@ int run_drain(const struct options *o, int argc, char **argv)
 	}
 	if (!status)
 		drain_warn_of_servers(o, drain);
-	ignored = !status && d.cut && seconds_of(drain, "cut_in") < 0;
-	if (ignored)
-		fputs("vipctl: it is drained, but no connection will be cut: vipd on this node or on the "
-		      "drained one is too old for --cut-after\n",
-			stderr);
 	if (!status && d.wait)
 		status = wait_until_idle(o, what, &drain);
 	if (!status && o->json) {
@@ -382,7 +367,7 @@ int run_drain(const struct options *o, int argc, char **argv)
 		print_json(drain);
 	}
 	if (!status)
-		status = is_used(drain) || ignored;
+		status = is_used(drain);
 	json_object_put(drain);
 	json_object_put(what);
 	free(d.target);

@@ -9,9 +9,6 @@
 #include "ipvs/model.h"
 #include "vipctl.h"
 
-/* The warning about nodes that are too old to forget a host lists at most this many of them. */
-#define NAMED_MAX 5
-
 static bool is_id(const char *text)
 {
 	return strlen(text) == 16 && strspn(text, "0123456789abcdefABCDEF") == 16;
@@ -19,22 +16,13 @@ static bool is_id(const char *text)
 
 static void show(json_object *answer)
 {
-	json_object *old = get(answer, "cannot_forget"), *ids = get(answer, "ids");
-	size_t n = get_length(old);
+	json_object *ids = get(answer, "ids");
 
 	printf("%s (id%s %s", get_text(answer, "address", "?"), get_length(ids) > 1 ? "s" : "",
 		get_text(answer, "id", "?"));
 	for (size_t i = 1; i < get_length(ids); i++)
 		printf(", %s", json_object_get_string(json_object_array_get_idx(ids, i)));
 	puts(") is forgotten, with its services.");
-	if (n == 0)
-		return;
-	printf("%zu node%s an older vipd, which cannot forget it: ", n, n == 1 ? " runs" : "s run");
-	for (size_t i = 0; i < n && i < NAMED_MAX; i++)
-		printf("%s%s", i ? ", " : "",
-			json_object_get_string(json_object_array_get_idx(old, i)));
-	printf("%s\nThere it stays until vipd is upgraded, or `forget_after` has passed.\n",
-		n > NAMED_MAX ? ", ..." : "");
 }
 
 /*

@@ -45,7 +45,7 @@ static int tell(const struct options *o, json_object *state)
 	else if (renewed == 0)
 		fprintf(stderr,
 			"vipctl: no node gets certificates for %s.\nA pool must serve it by HTTPS "
-			"without a certificate of its own, on nodes with vipd 0.2.0 or later and "
+			"without a certificate of its own, on nodes with "
 			"acme_accept_terms = yes.\n",
 			host);
 	else if (!o->json)

@@ -6,7 +6,7 @@
 
 #include "agent/base/node.h"
 #include "agent/base/util.h"
-#include "agent/inspect/old_keys.h"
+#include "agent/inspect/findings.h"
 #include "answer.h"
 #include "client.h"
 #include "distance.h"
@@ -27,15 +27,12 @@ static void add_steps(json_object *o, struct findings *found)
 {
 	json_object *error;
 
-	FOR_ITEMS (step, found->list) {
-		old_keys_add(step, OLD_KEYS_WHY_STEP, step);
+	FOR_ITEMS (step, found->list)
 		json_object_array_add(get(o, "steps"), json_object_get(step));
-	}
 	if (findings_count(found, SEVERITY_ERROR, &error) && get_bool(o, "ok")) {
 		json_object_object_add(o, "ok", json_object_new_boolean(false));
 		json_object_object_add(o, "problem", json_object_get(get(error, "text")));
 		json_object_object_add(o, "fix", json_object_get(get(error, "fix")));
-		old_keys_add(o, OLD_KEYS_WHY, o);
 	}
 	findings_done(found);
 }

@@ -15,17 +15,8 @@
  * wrong clocks.
  */
 #define SPARE_LIFE (7ULL * 86400)
-/*
- * The intervals between two checks for forgotten nodes that have returned or whose entry has expired: CHECK_BUSY while
- * a forgotten node is up, otherwise CHECK_IDLE.
- */
-#define CHECK_BUSY (200 * NSEC_PER_MSEC)
-#define CHECK_IDLE (3600 * NSEC_PER_SEC)
-/*
- * A forgotten node counts as returned once it has been up for this long. The delay is needed because a node that was
- * paused or cut off can have old gossip records that make a dead node seem reachable, until its links are tested.
- */
-#define RETURN_TIME (3 * NSEC_PER_SEC)
+/* The interval between two checks for tombstones that have expired. */
+#define CHECK_INTERVAL (3600 * NSEC_PER_SEC)
 /*
  * A node waits for a random time of up to this long, plus a share for each node, before it adds missing entries to the
  * cluster's shared list of forgotten nodes. Most nodes then see another node's write first, and need not write.
@@ -39,12 +30,6 @@
  */
 #define DEPARTURE_DELAY (500 * NSEC_PER_MSEC)
 
-/* A forgotten node (one that was removed from the cluster) that gossip reports as up again. */
-struct returning {
-	uint64_t id;
-	nsec_t since;
-};
-
 struct forgetter {
 	const struct config *config;
 	struct cluster *cluster;
@@ -52,8 +37,6 @@ struct forgetter {
 	struct forgetter_handler handler;
 	/* The forgotten nodes, merged from all versions of the cluster's shared list that this node has seen. */
 	struct tombstones tombstones;
-	size_t n_returning;
-	struct returning returning[TOMBSTONES_KEPT];
 	sd_event_source *check, *repair, *departures;
 };
 
@@ -191,42 +174,16 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 
 /* ---- expiring and revoking tombstones ---- */
 
-static nsec_t up_since(const struct forgetter *f, uint64_t id, nsec_t now)
-{
-	for (size_t i = 0; i < f->n_returning; i++)
-		if (f->returning[i].id == id)
-			return f->returning[i].since;
-	return now;
-}
-
 static int on_check(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	struct forgetter *f = userdata;
 	struct tombstones fresh = f->tombstones;
-	struct returning returning[TOMBSTONES_KEPT];
 	uint64_t self = cluster_id(f->cluster);
-	nsec_t now = now_ns();
-	size_t n_returning = 0;
 
 	tombstones_expire(&fresh, wall_seconds());
 	if (tombstones_cover(&fresh, self, cluster_incarnation(f->cluster)))
 		tombstones_revoke(&fresh, self);
-	for (const struct node_tombstone *t = fresh.list; t && t < fresh.list + fresh.n; t++) {
-		const struct overlay_node *n = liveness_get(cluster_liveness(f->cluster), t->id);
-		nsec_t since;
-
-		if (!n || n->status != GOSSIP_STATUS_UP ||
-			!tombstones_cover(&fresh, n->id, n->incarnation))
-			continue;
-		since = up_since(f, n->id, now);
-		if (now - since >= RETURN_TIME)
-			tombstones_revoke(&fresh, n->id);
-		else
-			returning[n_returning++] = (struct returning){n->id, since};
-	}
-	memcpy(f->returning, returning, n_returning * sizeof(*returning));
-	f->n_returning = n_returning;
-	timer_at(f->check, now + (n_returning ? CHECK_BUSY : CHECK_IDLE));
+	timer_at(f->check, now_ns() + CHECK_INTERVAL);
 	apply_tombstones(f, &fresh);
 	return 0;
 }

@@ -4,13 +4,13 @@
  * Makes all nodes forget a host, if an operator asks for that or the host shuts down for good. A tombstone is the note
  * that a node is forgotten. This module connects tombstones.h with the shared documents, the overlay and the clock.
  *
- * The tombstones are one document of the whole cluster. So every node keeps them on disk and gets them when it joins, and
- * versions of vipd that do not know them pass them on. If two nodes write the document at once, one version wins; a node
- * that misses one of its tombstones in it writes it again with both.
+ * The tombstones are one document of the whole cluster. So every node keeps them on disk and gets them when it joins. If
+ * two nodes write the document at once, one version wins; a node that misses one of its tombstones in it writes it again
+ * with both.
  *
  * While a tombstone is in force, this node drops and refuses the node's documents, and the overlay forgets the node
  * whenever no path leads to it. A node that starts again has a later incarnation, which no tombstone covers. A node that
- * returns without a restart revokes its tombstone, or the others do when it stays up.
+ * returns without a restart revokes its tombstone.
  *
  * The overlay is the gossip network by which nodes learn who is up. A document is a value with a key, which gossip
  * copies to all nodes. An incarnation is one run of a node's vipd.

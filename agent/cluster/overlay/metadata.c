@@ -10,7 +10,8 @@ enum {
 	META_NAME = 6
 };
 enum { ROLE_MASTER = 1, ROLE_LEAVING = 2, ROLE_FOR_GOOD = 4 }; /* a bit each */
-enum { FEATURE_FORGET = 1, FEATURE_ORDERS = 2, FEATURE_PROBLEMS = 4 };
+/* Only 0.10.0 reads this byte. Without it, such a node takes this one for too old to tell its problems. */
+enum { ALL_FEATURES = 7 };
 
 static void meta_put(uint8_t *out, size_t *n, uint8_t type, const void *bytes, size_t n_bytes)
 {
@@ -25,7 +26,7 @@ static void meta_put(uint8_t *out, size_t *n, uint8_t type, const void *bytes, s
 size_t metadata_encode(
 	const struct overlay_view *v, const char *version, uint8_t out[static GOSSIP_METADATA_MAX])
 {
-	static const uint8_t features = FEATURE_FORGET | FEATURE_ORDERS | FEATURE_PROBLEMS;
+	static const uint8_t features = ALL_FEATURES;
 	const uint8_t role = (v->master ? ROLE_MASTER : 0) | (v->leaving ? ROLE_LEAVING : 0) |
 			     (v->for_good ? ROLE_FOR_GOOD : 0);
 	size_t n = 0;
@@ -69,10 +70,6 @@ void metadata_decode(const uint8_t *bytes, size_t n, struct overlay_node *ret)
 			ret->master = value[0] & ROLE_MASTER;
 			ret->leaving = value[0] & ROLE_LEAVING;
 			ret->for_good = value[0] & ROLE_FOR_GOOD;
-		} else if (bytes[at] == META_FEATURES && len >= 1) {
-			ret->can_forget = value[0] & FEATURE_FORGET;
-			ret->obeys_orders = value[0] & FEATURE_ORDERS;
-			ret->tells_problems = value[0] & FEATURE_PROBLEMS;
 		} else if ((bytes[at] == META_IPV4 || bytes[at] == META_IPV6) &&
 			   len == ip_addr_len(family) && ret->n_addresses < OVERLAY_ADDRESSES_MAX) {
 			struct ip_addr *a = &ret->addresses[ret->n_addresses++];

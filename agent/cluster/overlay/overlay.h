@@ -75,9 +75,6 @@ struct overlay_node {
 	bool for_good;    /* with that goodbye, it has asked to be forgotten */
 	bool left;        /* it has been away for so long that only its own vipd brings it back */
 	bool lapsed;      /* a host that answers without its vipd may be another machine */
-	bool can_forget;  /* its vipd obeys `vipctl forget` */
-	bool obeys_orders; /* and the drains that others keep for a silent node */
-	bool tells_problems; /* so without a document of problems it has none */
 };
 
 struct overlay_handler {

@@ -86,8 +86,6 @@ int sockets_listen(const struct gossip_addr *a, int type)
 	int fd = kept_take((struct sockaddr *)&ss, type), r = 0;
 	int one = 1, defer = DEFER_ACCEPT;
 
-	if (fd >= 0 && type == SOCK_STREAM)
-		limit_segments(fd); /* an earlier release may have made it */
 	if (fd >= 0)
 		return fd;
 	fd = socket(ss.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);

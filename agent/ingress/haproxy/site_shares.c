@@ -32,7 +32,7 @@ struct slots *site_shares_load(const char *folder)
 {
 	AUTO_FREE char *path = xasprintf("%s/config/" FILE_NAME, folder);
 	AUTO_FREE char *text = file_content(path);
-	struct slots *shares = text ? slots_new() : NULL;
+	struct slots *shares = slots_new();
 	char *rest = text, *line;
 
 	while ((line = strsep(&rest, "\n"))) {

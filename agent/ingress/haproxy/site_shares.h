@@ -5,11 +5,11 @@
  * HAProxy's own weights do not tell that option, because a guard (guard.h) may have changed them.
  *
  * The file has a line "GROUP ENDPOINT SHARE" for each server with the option. It is in the folder of HAProxy's
- * configuration, so it ends with that configuration, also after a downgrade.
+ * configuration, so it ends with that configuration.
  */
 #include "agent/ingress/haproxy/slots.h"
 
 /* Writes the file if it has changed. `folder` is that of struct haproxy_settings. */
 void site_shares_save(const char *folder, const struct slots *sites);
-/* Returns the servers that have a share, or NULL if there is no file, as after 0.8.0. Caller frees. */
+/* Returns the servers that have a share; without the file there are none. Caller frees. */
 struct slots *site_shares_load(const char *folder);

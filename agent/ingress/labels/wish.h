@@ -14,7 +14,7 @@
 
 #include "agent/ingress/pool/document.h"
 
-/* "example.com:/api" stands beside "example.com/api" if the path can be in any case. No request of vipd 0.1.0 matches it. */
+/* "example.com:/api" stands beside "example.com/api" if the path can be in any case. */
 #define WISH_ANY_CASE ":"
 static inline bool wish_is_any_case(const char *route)
 {
@@ -24,8 +24,8 @@ static inline bool wish_is_any_case(const char *route)
 /*
  * A host with routers of Traefik (routing.h) has routes that are marked with a scheme, and may say what else to do:
  * "example.com:HTTPS/api", "closed,example.com:HTTPS/api/admin", "redirect,example.com:HTTP/". It has one for "/" with each
- * scheme, and its other routes do not count. No request of vipd 0.2.0 matches a marked route, whatever its Host
- * header says, because that is compared in lower case.
+ * scheme, and its other routes do not count. No Host header can pose as a marked route, because it is
+ * compared in lower case.
  */
 enum wish_action { WISH_SERVES, WISH_CLOSES, WISH_REDIRECTS };
 const char *wish_mark(

@@ -15,12 +15,6 @@ static enum presence presence_of(
 	return node->status == GOSSIP_STATUS_UP ? PRESENCE_UP : PRESENCE_HOST_ONLY;
 }
 
-static bool can_run(const struct node_report *report, const struct pool *p)
-{
-	return strcmp(report->role, p->role) == 0 &&
-	       (report->selects_vips || !p->haproxy || !pool_selects_vips(p));
-}
-
 static struct candidate describe(const struct liveness *l, const struct overlay_node *node,
 	const struct node_report *report, const struct pool *p)
 {
@@ -36,9 +30,7 @@ static struct candidate describe(const struct liveness *l, const struct overlay_
 		.remote = p->address.family && !report_is_near(report, &p->address),
 		.drained = report->drained,
 		.leaving = node->leaving,
-		.ready = (!report->has_ready || report->ready) &&
-			 report->incarnation >= node->incarnation,
-		.knows_no_ranks = !report->has_ready,
+		.ready = report->ready && report->incarnation >= node->incarnation,
 		.all_down = said.faults.all_down,
 		.holds_address =
 			p->address.family && ip_addr_equal(&said.addresses[0].holds, &p->address),
@@ -54,8 +46,8 @@ static bool is_serving(const struct candidate *c)
  * has. */
 static void mark_lacking(struct candidate *list, json_object *const *copies, size_t n)
 {
-	/* A node of an older release reports no files, and ignores them in ranking. While it serves the pool, no node
-	 * is marked, or two nodes could each wait for the other to take the address. */
+	/* A report that was shortened lacks the files. While its node serves the pool, no node is
+	 * marked, or two nodes could each wait for the other to take the address. */
 	for (size_t i = 0; i < n; i++)
 		if (is_serving(&list[i]) && !copies[i])
 			return;
@@ -74,7 +66,6 @@ struct candidate *candidates_list(
 {
 	struct candidate *list = xcalloc(in->reports->n + 1, sizeof(*list));
 	AUTO_FREE json_object **copies = xcalloc(in->reports->n + 1, sizeof(json_object *));
-	bool has_old_holder = false;
 	size_t n = 1;
 
 	list[0] = in->self;
@@ -83,18 +74,12 @@ struct candidate *candidates_list(
 		const struct node_report *r = &in->reports->list[i];
 		const struct overlay_node *node = liveness_get(in->liveness, r->node);
 
-		if (r->node == in->self.node || !node || !can_run(r, p))
+		if (r->node == in->self.node || !node || !str_equal(r->role, p->role))
 			continue;
 		list[n] = describe(in->liveness, node, r, p);
 		copies[n] = report_pool(r, p->name).copies;
-		/* If two nodes have the pool's address, the one whose first client came later keeps it. vipd 0.3.0 and
-		 * earlier do not know that time, so all nodes ignore it while such a node has the address. */
-		has_old_holder |= list[n].holds_address && list[n].presence == PRESENCE_UP &&
-				  !report_pool(r, p->name).has_clients_since;
 		n++;
 	}
-	for (size_t i = 0; i < n && has_old_holder; i++)
-		list[i].clients_since_ms = 0;
 	if (p->address.family)
 		mark_lacking(list, copies, n);
 	*ret_n = n;
@@ -166,7 +151,7 @@ struct ip_addr *candidates_lost_addresses(const struct liveness *l, const struct
 	size_t n = 0;
 
 	for (size_t i = 0; i < reports->n; i++) {
-		if (!can_run(&reports->list[i], p))
+		if (!str_equal(reports->list[i].role, p->role))
 			continue;
 		FOR_ITEMS (own, reports->list[i].own)
 			if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&

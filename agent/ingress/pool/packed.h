@@ -2,7 +2,6 @@
 #pragma once
 /*
  * Packs a pool's document for sharing with all nodes. A document longer than PACKED_BYTES_MAX is compressed with zlib.
- * vipd 0.1.0 reads only uncompressed ones.
  */
 #include <stddef.h>
 #include <stdint.h>

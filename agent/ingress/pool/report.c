@@ -190,9 +190,8 @@ static struct pool_faults read_faults(json_object *json)
 
 static struct address_report read_address(json_object *json, const struct address_keys *keys)
 {
-	json_object *since = read_member(json, keys->since, json_type_int);
-	struct address_report a = {.has_since = since != NULL,
-		.since = json_object_get_uint64(since),
+	struct address_report a = {
+		.since = json_object_get_uint64(read_member(json, keys->since, json_type_int)),
 		.error = read_text(json, keys->error)};
 
 	(void)ip_addr_parse(str_or(read_text(json, keys->holds), ""), &a.holds);
@@ -226,7 +225,6 @@ struct pool_report pool_report_read(json_object *json)
 		.no_gateway = read_flag(json, "no_gateway"),
 		.only_errors = read_map(json, "only_errors"),
 		.server_errors = read_member(json, "server_errors", json_type_array),
-		.has_clients_since = clients_since != NULL,
 		.clients_since = json_object_get_uint64(clients_since)};
 
 	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
@@ -251,8 +249,6 @@ struct node_report report_read(uint64_t node, json_object *json)
 		.address = str_or(read_text(json, "address"), ""),
 		.external = str_or(read_text(json, "external"), ""),
 		.own = read_member(json, "own", json_type_array),
-		.selects_vips = read_flag(json, "selects_vips"),
-		.has_ready = read_member(json, "ready", json_type_boolean) != NULL,
 		.ready = read_flag(json, "ready"),
 		.drained = read_flag(json, "drained"),
 		.networks = read_member(json, "networks", json_type_array),
@@ -497,10 +493,10 @@ static void write_address(
 {
 	char text[IP_ADDR_STRLEN];
 
-	if (a->holds.family)
+	if (a->holds.family) {
 		write_text(to, keys->holds, ip_addr_format(&a->holds, text));
-	if (a->has_since)
 		json_object_object_add(to, keys->since, json_object_new_uint64(a->since));
+	}
 	write_text(to, keys->error, a->error);
 }
 
@@ -535,7 +531,7 @@ json_object *pool_report_write(const struct pool_report *p)
 	write_shared(o, "only_errors", p->only_errors);
 	write_shared(o, "server_errors", p->server_errors);
 	write_text(o, address_keys[0].error, p->hindrance);
-	if (p->has_clients_since)
+	if (p->addresses[0].holds.family)
 		json_object_object_add(
 			o, "clients_since", json_object_new_uint64(p->clients_since));
 	return o;
@@ -556,9 +552,9 @@ json_object *report_write(const struct node_report *r)
 	write_text(o, "address", r->address);
 	write_text(o, "external", r->external);
 	write_shared(o, "own", r->own);
-	write_flag(o, "selects_vips", r->selects_vips);
-	if (r->has_ready)
-		json_object_object_add(o, "ready", json_object_new_boolean(r->ready));
+	/* A node of 0.10.0 needs "selects_vips" to give this one a pool, and "ready" even if it is false. */
+	write_flag(o, "selects_vips", true);
+	json_object_object_add(o, "ready", json_object_new_boolean(r->ready));
 	write_flag(o, "drained", r->drained);
 	write_shared(o, "networks", r->networks);
 	write_shared(o, "uplinks", r->uplinks);

@@ -81,8 +81,8 @@ void pool_faults_done(struct pool_faults *f);
 /* The certificate with which a node serves one host name. */
 struct site_certificate {
 	const char *issuer;
-	int64_t expires;    /* The time is in seconds since 1970. */
-	const char *sha256; /* Releases up to 0.7.0 do not send this fingerprint. */
+	int64_t expires; /* The time is in seconds since 1970. */
+	const char *sha256;
 	/* The name comes from vipd.host, and the node sends its clients to HTTPS. */
 	bool redirects;
 };
@@ -113,9 +113,7 @@ extern const char *const pool_address_names[POOL_N_ADDRESSES];
 struct address_report {
 	/* The address if the node has it. Otherwise the family is AF_UNSPEC. */
 	struct ip_addr holds;
-	/* When the node first announced the address, in ms since 1970, or 0 before that. Releases up to 0.3.0 do not
-	 * send it. */
-	bool has_since;
+	/* When the node first announced the address, in ms since 1970, or 0 before that. */
 	uint64_t since;
 	/* Why the node lacks an address that it should have, why its address_command fails or is held back, or that its
 	 * uplink fails. */
@@ -127,9 +125,8 @@ struct pool_report {
 	/* The object that was read, which also has the members that this release does not know. To pass a report on,
 	 * copy this object. It is NULL if the node does not have the pool. */
 	json_object *json;
-	/* Releases up to 0.5.0 know no ranks (rules.h). For their sake SERVING_PARTLY and SERVING_HANGS are sent as the
-	 * "state" "failed", with the "rank" "lacks-port" or "hangs". A pool that only lacks a port has POOL_STATE_RUNS
-	 * here all the same. */
+	/* SERVING_PARTLY and SERVING_HANGS are sent as the "state" "failed", with the "rank" "lacks-port" or "hangs"
+	 * (rules.h). A pool that only lacks a port has POOL_STATE_RUNS here all the same. */
 	enum pool_state state;
 	enum serving serving;
 	const char *state_name; /* The "state" as it was sent, to show to people. */
@@ -142,13 +139,12 @@ struct pool_report {
 	/* The pool runs without this port for statistics, because another program has had it. It is 0 otherwise. */
 	int taken_stats_port;
 	/* Visitors cannot reach the node at the pool's address, or it is walled off from the servers. Such a node has the
-	 * rank "hangs", which 0.6.0 knows. */
+	 * rank "hangs". */
 	bool offline;
-	/* Which of the operator's certificate files the node can use (copies.h). Releases up to 0.7.0 do not send it. */
+	/* Which of the operator's certificate files the node can use (copies.h). */
 	json_object *copies;
 	struct pool_faults faults;
-	/* The certificate of each host name with TLS, for site_certificate_read(); null if it is not known. Releases up
-	 * to 0.5.0 do not send the map. */
+	/* The certificate of each host name with TLS, for site_certificate_read(); null if it is not known. */
 	json_object *sites;
 	/* How many of HAProxy's processes from before a reload still have connections. */
 	uint64_t old_processes;
@@ -163,12 +159,11 @@ struct pool_report {
 	bool no_gateway;
 	/* Backends whose servers are up, and whose requests all get a 5xx: {"NAME": true}. */
 	json_object *only_errors;
-	/* The servers with the most recent errors, for server_errors_read(). Releases up to 0.10.0 do not send them. */
+	/* The servers with the most recent errors, for server_errors_read(). 0.10.0 does not send them. */
 	json_object *server_errors;
 	/* Why the node should not have the pool's address. It is sent in place of addresses[0].error, and read as that. */
 	const char *hindrance;
-	/* When the first client came to either address, in ms since 1970. Releases up to 0.3.0 do not send it. */
-	bool has_clients_since;
+	/* When the first client came to either address, in ms since 1970. It is sent with addresses[0].holds. */
 	uint64_t clients_since;
 };
 /* Reads one pool's object of a report, or an instance in the answer to GET /v1/pools. `json` may be NULL, and must
@@ -190,17 +185,15 @@ struct node_report {
 	uint64_t node;
 	json_object *json; /* The report that was read, which owns the fields below. */
 	const char *role, *address, *external; /* Each string is empty if the report lacks it. */
-	/* The addresses of the host itself, without those of pools: ["10.0.0.11"]. Releases up to 0.4.0 do not send them. */
+	/* The addresses of the host itself, without those of pools: ["10.0.0.11"]. */
 	json_object *own;
-	bool selects_vips; /* The node can run a pool whose services name VIPs. */
-	/* The node is ready if it has heard the others, and its HAProxy is not late. Releases after 0.5.0 send "ready"
-	 * even if it is false; older ones never do. */
-	bool has_ready, ready;
+	/* The node is ready if it has heard the others, and its HAProxy is not late. */
+	bool ready;
 	bool drained; /* An operator has drained the whole node. */
 	/* The node's networks: ["10.0.0.0/24"]. A node with an address_command adds "0.0.0.0/0" and "::/0". */
 	json_object *networks;
 	/* The state of the interface for each pool's address: {"10.0.0.50": "answers"}, or "unproven", "silent",
-	 * "unsteady" or "no-carrier". Releases up to 0.6.0 do not send it. */
+	 * "unsteady" or "no-carrier". */
 	json_object *uplinks;
 	json_object *pools; /* Each pool's object by its name, for pool_report_read(). */
 	/* The incarnation of the vipd that sent the report, a number that grows with each start. It is 0 in this node's

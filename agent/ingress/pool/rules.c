@@ -222,15 +222,6 @@ static bool can_take_over(const struct pool_view *v, const struct candidate *c)
 	       (reported_rank(self) != RANK_LACKS_PORT || c->tried_version == self->tried_version);
 }
 
-static bool runs_on_old_release(const struct pool_view *v)
-{
-	for (const struct candidate *c = v->list; c < v->list + v->n; c++)
-		if (c->knows_no_ranks && c->presence == PRESENCE_UP && can_take_over(v, c) &&
-			reported_rank(c) != RANK_NONE)
-			return true;
-	return false;
-}
-
 /* Returns how well the node can be expected to serve the pool. A node that has not tried yet is assumed to succeed, so
  * it goes before one that has failed. */
 static enum serving prospect_of(const struct candidate *c)
@@ -238,17 +229,14 @@ static enum serving prospect_of(const struct candidate *c)
 	return c->serving == SERVING_NOT ? SERVING_WHOLE : c->serving;
 }
 
-/* Ranks one node. `old_runs` says that a node of an older release runs the pool. That release takes a missing port or a
- * hang for a failure, and all nodes must then do the same to agree. */
-static struct ranked rank_candidate(struct deciding *d, const struct candidate *c, bool old_runs)
+static struct ranked rank_candidate(struct deciding *d, const struct candidate *c)
 {
-	bool counts_as_failed = old_runs && c->serving > SERVING_WHOLE;
 	bool is_eligible = !loses_lease(d, c) && !c->remote;
-	enum node_rank rank = is_eligible && !counts_as_failed ? rank_if_near(c) : RANK_NONE;
+	enum node_rank rank = is_eligible ? rank_if_near(c) : RANK_NONE;
 
 	return (struct ranked){.candidate = c,
 		.rank = rank,
-		.prospect = counts_as_failed ? SERVING_FAILED : prospect_of(c),
+		.prospect = prospect_of(c),
 		.is_eligible = is_eligible,
 		.is_holder = c->holds_address && rank != RANK_NONE};
 }
@@ -256,11 +244,10 @@ static struct ranked rank_candidate(struct deciding *d, const struct candidate *
 static void rank_candidates(struct deciding *d)
 {
 	const struct pool_view *v = d->view;
-	bool old_runs = runs_on_old_release(v);
 
 	for (const struct candidate *c = v->list; c < v->list + v->n; c++)
 		if (takes_part(c))
-			d->list[d->n++] = rank_candidate(d, c, old_runs);
+			d->list[d->n++] = rank_candidate(d, c);
 }
 
 /* Returns a hash that breaks ties between nodes. It orders the nodes differently for each pool, so that the pools

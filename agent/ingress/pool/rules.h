@@ -136,8 +136,6 @@ struct candidate {
 	bool leaving;           /* The node's host is shutting down, or has shut down. */
 	/* The node is ready to take the address: it has heard the other nodes, and its HAProxy is not late. */
 	bool ready;
-	/* The node runs an older release, which takes SERVING_PARTLY and SERVING_HANGS for failures. */
-	bool knows_no_ranks;
 	/* The node has no usable copy of a certificate file that another node has, and no excuse (copies.h). */
 	bool lacks_certificate;
 	bool all_down; /* The node's HAProxy has no server of the pool that works. */

@@ -32,8 +32,6 @@ static const char *why_not_known(const struct daemon *d, uint64_t id)
 		return "this node reaches too few nodes";
 	if (!n || n->status != GOSSIP_STATUS_UP)
 		return "vipd does not answer there";
-	if (!n->tells_problems)
-		return "vipd is too old there to tell its problems";
 	if (!facts_status(d->facts, &facts) || !facts.compared)
 		return "this node has just joined";
 	if (now_ns() < n->told + TOLD_AFTER + liveness_count_all(l) * TOLD_SPREAD)

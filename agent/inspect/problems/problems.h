@@ -84,9 +84,7 @@ struct vip_tally {
 	/* The objects are this node's backends that have been unable to take connections for a
 	 * minute. */
 	struct problem silent_backends;
-	/* A bit is set for each option, such as `backup`, that some backend has; see options_used(). */
-	unsigned int options;
-	bool has_tags, has_hosts;
+	bool has_hosts;
 	struct twins_count distinct;
 	/* In the remaining fields, the IPv4 and the IPv6 VIP of a name count separately. */
 	size_t each_by_verdict[_VERDICT_N], each_by_coarse[_VERDICT_N];

@@ -121,27 +121,15 @@ static json_object *leaving_pools(const struct daemon *d, const struct reports *
 	return r ? report_leaving(r) : json_object_new_array();
 }
 
-/* Its kernel goes on as before, and its connections are not counted. */
-static bool does_not_answer(const struct overlay_node *n)
-{
-	return liveness_only_host_answers(n->status);
-}
-
-/* It goes on using what is drained by proxy. */
-static bool does_not_obey(const struct overlay_node *n)
-{
-	return n->status == GOSSIP_STATUS_UP && !n->obeys_orders;
-}
-
-static json_object *nodes_that(
-	const struct daemon *d, bool (*are_such)(const struct overlay_node *n))
+/* Returns the hosts whose vipd does not answer. Their kernels go on as before, and their connections are not counted. */
+static json_object *silent_nodes(const struct daemon *d)
 {
 	const struct liveness *l = cluster_liveness(d->cluster);
 	json_object *list = json_object_new_array();
 	char buf[IP_ADDR_STRLEN];
 
 	for (const struct overlay_node *n = NULL; (n = liveness_next(l, n));)
-		if (n->n_addresses && are_such(n) && !liveness_is_replaced(l, n))
+		if (n->n_addresses && liveness_only_host_answers(n->status) && !liveness_is_replaced(l, n))
 			json_object_array_add(list,
 				json_object_new_string(ip_addr_format(&n->addresses[0], buf)));
 	return list;
@@ -180,7 +168,7 @@ static json_object *drained_view(
 	put_int(o, "connections", c.n_connections);
 	put_bool(o, "counted", remaining_is_counted(d->remaining, drained));
 	json_object_object_add(o, "backends", c.list);
-	json_object_object_add(o, "not_answering", nodes_that(d, does_not_answer));
+	json_object_object_add(o, "not_answering", silent_nodes(d));
 	json_object_object_add(o, "silent", silent_hosts(d));
 	return o;
 }
@@ -199,7 +187,6 @@ static void add_order(const struct daemon *d, const struct drained *order, json_
 		return;
 	}
 	json_object_object_add(o, "leaving_pools", json_object_new_array());
-	json_object_object_add(o, "not_obeying", nodes_that(d, does_not_obey));
 	json_object_array_add(list, o);
 }
 

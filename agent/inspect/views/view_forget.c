@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * POST /v1/forget?q=NODE&force=1 makes all nodes forget a host that has left (agent/cluster/forget/). NODE is one of
- * the host's addresses, which selects all its node ids, or a single id. The answer has "id" (one of them), "ids",
- * "address", and "cannot_forget", which lists the nodes whose vipd is too old to forget a host.
+ * the host's addresses, which selects all its node ids, or a single id. The answer has "id" (one of them), "ids"
+ * and "address".
  *
  * A node that is up cannot be forgotten, and one that is down always can. If the host answers but its vipd does not,
  * its backends may still work, so the request needs `force` if any of them is in use. The request also needs `force`
@@ -237,29 +237,17 @@ static char *find_refusal(const struct daemon *d, const char *q, const struct ov
 	return risk;
 }
 
-static bool is_among(const struct overlay_node *nodes, size_t n, uint64_t id)
+static char *answer(const struct overlay_node *nodes, size_t n)
 {
-	for (size_t i = 0; i < n; i++)
-		if (nodes[i].id == id)
-			return true;
-	return false;
-}
-
-static char *answer(const struct overlay_snapshot *s, const struct overlay_node *nodes, size_t n)
-{
-	json_object *o = json_object_new_object(), *old = json_object_new_array();
+	json_object *o = json_object_new_object();
 	json_object *ids = json_object_new_array();
-	char id[ID_STRLEN], address[IP_ADDR_STRLEN];
+	char id[ID_STRLEN];
 
-	for (const struct overlay_node *m = s->nodes; m < s->nodes + s->n_members; m++)
-		if (!m->can_forget && !is_among(nodes, n, m->id) && m->status != GOSSIP_STATUS_DOWN)
-			put_append(old, ip_addr_format(&m->addresses[0], address));
 	for (size_t i = 0; i < n; i++)
 		put_append(ids, format_id(nodes[i].id, id));
 	put_string(o, "id", format_id(nodes[0].id, id));
 	json_object_object_add(o, "ids", ids);
 	put_address(o, "address", &nodes[0].addresses[0]);
-	json_object_object_add(o, "cannot_forget", old);
 	return put_to_text(o);
 }
 
@@ -296,7 +284,7 @@ static unsigned int forget(struct daemon *d, const struct overlay_snapshot *s, c
 		*ret_text = xasprintf("cannot tell the other nodes: %s", facts_error_text(r));
 		return 503;
 	}
-	*ret_text = answer(s, nodes, n);
+	*ret_text = answer(nodes, n);
 	return 200;
 }
 

@@ -5,7 +5,6 @@
 
 #include "agent/base/items.h"
 #include "agent/inspect/views/figures.h"
-#include "agent/inspect/old_keys.h"
 #include "agent/inspect/problems/others.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/views/view.h"
@@ -351,7 +350,6 @@ void view_links(
 	figures_transport(&s->transport, (struct figures){.json = transport});
 	json_object_object_add(o, "transport", transport);
 	json_object_object_add(o, "gossip", gossip_view(&s->stats));
-	old_keys_add(o, OLD_KEYS_LINKS, o);
 	overlay_snapshot_free(s);
 	reply->body = put_to_text(o);
 }

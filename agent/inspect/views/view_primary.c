@@ -51,7 +51,6 @@ static json_object *server_view(const struct daemon *d, const struct primary_rep
 	put_string(o, "output", said);
 	put_bool(o, "drained", s->drained);
 	put_bool(o, "vipd_answers", !s->unwatched);
-	put_bool(o, "older_vipd", s->old);
 	return o;
 }
 
@@ -192,10 +191,9 @@ static const char *advice_for_failed_check(
 static char *find_objection(
 	const struct daemon *d, const struct primary_report *r, const struct primary_server *s)
 {
-	const struct primary_server *holder = r->outcome.holder;
 	size_t i = (size_t)(s - r->view.servers);
 	AUTO_FREE char *said = services_problem(d->intake.services, r->backends[i]);
-	char text[ENDPOINT_STRLEN], old[ENDPOINT_STRLEN];
+	char text[ENDPOINT_STRLEN];
 
 	endpoint_format(&s->id.address, s->id.port, text);
 	if (!s->passes || s->shaky || s->down)
@@ -203,10 +201,6 @@ static char *find_objection(
 			said ? ": " : "", str_or(said, ""), advice_for_failed_check(r, s));
 	if (s->drained)
 		return xasprintf("%s is drained; undrain it first", text);
-	if (s->old && holder && holder != s && holder->old && holder->passes && !holder->down)
-		return xasprintf("both servers are on nodes with an older vipd, which choose by "
-				 "themselves; run vipctl drain --force %s",
-			endpoint_format(&holder->id.address, holder->id.port, old));
 	return NULL;
 }
 

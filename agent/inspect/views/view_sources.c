@@ -11,22 +11,6 @@ static const char *state_of(const struct source *s)
 	return s->knowledge == KNOWLEDGE_COMPLETE ? "complete" : "unknown";
 }
 
-/* Returns the problems with sources of backends as JSON, in the format that clients of release 0.2.0 expect. */
-static json_object *findings_view(const struct problems *p)
-{
-	struct findings f;
-
-	findings_init(&f);
-	for (const struct problem *one = p->list; one && one < p->list + p->n; one++) {
-		if (!(one->kind->flags & PROBLEM_OF_SOURCE))
-			continue;
-		f.check = strcmp(one->kind->id, "service-file") == 0 ? FINDINGS_FILES
-								     : one->objects[0];
-		findings_add(&f, one->kind->severity, NULL, one->fix, "%s", one->text);
-	}
-	return f.list;
-}
-
 static json_object *locals_view(const struct daemon *d)
 {
 	json_object *list = json_object_new_array();
@@ -62,8 +46,7 @@ static json_object *doubts_view(const struct daemon *d, bool trusted)
 	return o;
 }
 
-void view_put_sources(
-	json_object *status, const struct daemon *d, const struct problems *p, bool trusted)
+void view_put_sources(json_object *status, const struct daemon *d, bool trusted)
 {
 	const struct mistakes *m = services_mistakes(d->intake.services);
 	json_object *sources = json_object_new_array(), *mistakes = json_object_new_array();
@@ -92,7 +75,6 @@ void view_put_sources(
 	json_object_object_add(status, "sources", sources);
 	json_object_object_add(status, "local_sources", locals_view(d));
 	json_object_object_add(status, "service_files", files);
-	json_object_object_add(status, "source_findings", findings_view(p));
 }
 
 /* Returns whether an earlier mistake has the same file and line as mistake `at`. Both would give the same sample,

@@ -8,7 +8,6 @@
 
 #include "agent/inspect/problems/problems.h"
 
-/* Adds the keys "sources", "local_sources", "service_files" and "source_findings" to `status`. */
-void view_put_sources(
-	json_object *status, const struct daemon *d, const struct problems *p, bool trusted);
+/* Adds the keys "sources", "local_sources" and "service_files" to `status`. */
+void view_put_sources(json_object *status, const struct daemon *d, bool trusted);
 void view_source_metrics(FILE *f, const struct daemon *d);

@@ -6,7 +6,6 @@
 #include "agent/base/version.h"
 #include "agent/inspect/views/figures.h"
 #include "agent/inspect/problems/others.h"
-#include "agent/inspect/old_keys.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/problems/summary.h"
 #include "agent/inspect/twins.h"
@@ -147,25 +146,13 @@ static json_object *table_summary(const struct daemon *d, const struct vip_tally
 	return o;
 }
 
-static char *tasks_text(struct daemon *d, const struct vip_tally *vips)
-{
-	json_object *o = table_summary(d, vips), *status = json_object_new_object();
-
-	json_object_object_add(status, "source", view_source(d));
-	json_object_object_add(status, "publisher", view_publisher(d));
-	json_object_object_add(status, "table", json_object_get(o));
-	old_keys_add(o, OLD_KEYS_TASKS, status);
-	json_object_put(status);
-	return put_to_text(o);
-}
-
 void view_tasks(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
 	const struct vip_tally *vips = survey_get(d->survey, request, reply);
 
 	if (vips)
-		reply->body = tasks_text(d, vips);
+		reply->body = put_to_text(table_summary(d, vips));
 }
 
 static json_object *node_view(const struct daemon *d)
@@ -490,7 +477,7 @@ static char *status_text(struct daemon *d, const struct vip_tally *vips, bool tr
 	json_object_object_add(o, "node", node_view(d));
 	json_object_object_add(o, "source", view_source(d));
 	json_object_object_add(o, "publisher", view_publisher(d));
-	view_put_sources(o, d, &problems, trusted);
+	view_put_sources(o, d, trusted);
 	json_object_object_add(o, "marathon", marathon_view(d));
 	json_object_object_add(o, "mesos_agent", mesos_agent_view(d));
 	json_object_object_add(o, "table", table_summary(d, vips));
@@ -503,7 +490,6 @@ static char *status_text(struct daemon *d, const struct vip_tally *vips, bool tr
 	json_object_object_add(o, "http", http_view(d));
 	json_object_object_add(o, "dns", dns_view(d));
 	json_object_object_add(o, "document_to_kernel", latency_view(d));
-	old_keys_add(o, OLD_KEYS_STATUS, o);
 	return put_to_text(o);
 }
 

@@ -8,7 +8,6 @@
 #include <stdio.h>
 
 #include "agent/base/items.h"
-#include "agent/inspect/old_keys.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/why/why_steps.h"
 #include "agent/inspect/why/why_walk.h"
@@ -155,9 +154,6 @@ void why_put_steps(json_object *o, struct findings *steps)
 		o, "problem", json_object_get(json_object_object_get(first, "text")));
 	json_object_object_add(o, "fix", json_object_get(json_object_object_get(first, "fix")));
 	json_object_object_add(o, "steps", steps->list);
-	old_keys_add(o, OLD_KEYS_WHY, o);
-	FOR_ITEMS (step, steps->list)
-		old_keys_add(step, OLD_KEYS_WHY_STEP, step);
 }
 
 static json_object *trace(const struct why_input *in, const struct object *object)

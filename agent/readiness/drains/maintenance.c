@@ -103,7 +103,6 @@ char *drained_format(const struct drained *d)
 		ip_addr_format(&d->address, address);
 	if (d->cut)
 		snprintf(cut, sizeof(cut), " cut=%" PRIu64, d->cut);
-	/* Earlier releases look for "services" only right after BY. */
 	return xasprintf("%s %u %" PRIu32 " %" PRIu64 " %" PRIu64 " %u %s%s%s%s\n", address, d->port,
 		d->task, d->since, d->until, d->forced, d->by, d->all_services ? " services" : "",
 		cut, d->lasting ? " lasting" : "");

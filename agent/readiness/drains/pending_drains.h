@@ -2,8 +2,8 @@
 #pragma once
 /*
  * A pending drain is an operator's order to drain a node whose vipd does not answer. Each is a document of the whole
- * cluster, which all nodes keep on their disks until that vipd has taken it over, or an operator undrains. Nodes of
- * version 0.2.0 keep the document, but do not obey it. Its text is:
+ * cluster, which all nodes keep on their disks until that vipd has taken it over, or an operator undrains.
+ * Its text is:
  *
  *	NODE AGENT LINE
  *

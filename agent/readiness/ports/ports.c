@@ -195,7 +195,7 @@ static struct port_word get_entry(struct reader *r, size_t n_entry, const struct
 		word.conduct = more;
 	word.task = get_u32(&entry);
 	word.since = get_u64(&entry);
-	more = reader_left(&entry) ? get_u8(&entry) : 0;
+	more = get_u8(&entry);
 	word.queue = (more & QUEUE_MASK) <= QUEUE_HALTED ? more & QUEUE_MASK : QUEUE_UNTIMED;
 	word.strangers = more & MORE_STRANGERS;
 	word.unclear = more & MORE_UNCLEAR;

@@ -53,7 +53,7 @@ enum conduct {
 
 /* For how long a full or stuck accept queue has stood still. The numbers are part of the document. */
 enum queue_time {
-	QUEUE_UNTIMED, /* its node does not see that queue, or is too old to tell */
+	QUEUE_UNTIMED, /* its node does not see that queue */
 	QUEUE_TIMED,   /* for less than OUTLIER_HALT */
 	QUEUE_HALTED,
 };

@@ -133,18 +133,6 @@ static void shorten(struct arena *arena, struct traefik_routers *all)
 		all->n--;
 }
 
-static const char *explain_first(struct arena *arena, const struct traefik_routers *all)
-{
-	for (size_t k = 0; k < all->n; k++)
-		if (!router_is_public(&all->list[k].router)) {
-			struct rejection why =
-				router_explain(arena, &all->list[k].router, &ROUTER_POLICY_DEFAULT);
-
-			return arena_printf(arena, "%s: %s", why.key, why.detail);
-		}
-	return "a router only redirects, which needs a newer vipd";
-}
-
 struct instance_routers instance_read_routers(
 	const struct reading *r, const struct instance *i, uint16_t of_vip, uint16_t said)
 {
@@ -181,16 +169,12 @@ struct instance_routers instance_read_routers(
 	}
 	for (size_t k = 0; k < found.n; k++) {
 		const struct group *g = &groups[k];
-		bool is_for_all =
-			traefik_is_public(&all) && strlen(g->routes) <= SERVICE_ROUTES_MAX;
 		const char *wish = arena_printf(r->arena, "%s%s", g->routes, g->conditions);
 
 		if (found.n > 1)
 			wish = arena_printf(r->arena, "%s %u", wish, g->port);
-		found.list[k] =
-			(struct instance_hosts){g->is_of_vip ? NULL : make_up_vip(r, i, wish),
-				g->port, is_for_all ? g->routes : NULL, g->routers};
+		found.list[k] = (struct instance_hosts){
+			g->is_of_vip ? NULL : make_up_vip(r, i, wish), g->port, NULL, g->routers};
 	}
-	found.why = found.idle ? explain_first(r->arena, &all) : NULL;
 	return found;
 }

@@ -10,8 +10,8 @@ struct instance_hosts {
 	 * same routes get the same VIP. It is NULL if the names lead to the instance's first VIP. */
 	const char *vip;
 	uint16_t port; /* The instance's port to which the names lead; 0 if no tag names it. */
-	/* The same host names in two forms. `routes` begins with the group of pools that should publish them: "external
-	 * a.com/ b.com/". `routers` has them as Traefik's routers (traefik/router.h). Either may be NULL. */
+	/* One of these has the host names, and the other is NULL. `routes` begins with the group of pools that should
+	 * publish them: "external a.com/ b.com/". `routers` has Traefik's routers (traefik/router.h). */
 	const char *routes, *routers;
 };
 
@@ -22,8 +22,6 @@ struct instance_routers {
 	bool has_routes;
 	/* The routers that lead to no port, or that a pool may refuse to publish; NULL if there are none. */
 	const char *idle;
-	/* The message that a node of version 0.2.0 shows about the `idle` routers. */
-	const char *why;
 };
 
 /* Reads Traefik's routers from the instance's tags. `of_vip` is the port behind its first VIP, and `said` is the port

@@ -395,7 +395,7 @@ static struct instance_routers read_routers(struct request *q, const struct want
 {
 	struct instance_routers routers =
 		instance_read_routers(q->r, q->i, first ? find_inner(q, first) : 0, q->port);
-	struct offered o = describe(q, routers.why);
+	struct offered o = describe(q, NULL);
 
 	o.routers = (char *)routers.idle;
 	o.port = 1;

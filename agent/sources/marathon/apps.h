@@ -7,8 +7,7 @@
  * is forgotten only after an hour or more of such lists.
  *
  * The applications are in buckets, by a hash of their ids. A bucket can be written as text, to keep it and to tell other
- * nodes: a line "ID PORT PORT..." for each application. Before it can stand "check" and the text of checks.h, which
- * vipd 0.1.0 skips.
+ * nodes: a line "ID PORT PORT..." for each application. Before it can stand "check" and the text of checks.h.
  */
 #include <stdbool.h>
 #include <stddef.h>

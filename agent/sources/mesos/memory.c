@@ -100,10 +100,6 @@ struct memory memory_file_load(struct memory_file *f)
 		state_file_set_aside(f->file);
 	else
 		m.confirmed = c.time;
-	/* Rewrite the file whole: after a downgrade, an older release would not read the changes that are
-	 * stored beside it. */
-	if (m.table && state_file_has_changes(f->file))
-		memory_file_save(f, &m);
 	return m;
 }
 

@@ -5,7 +5,7 @@
  * gets the newest table that the cluster has. This is a state machine without sockets, clocks or logs.
  *
  * The messages; numbers are in network order. They begin with the format of facts/exchange.h and a kind that it leaves
- * free, so nodes of version 0.1.0 ignore them.
+ * free.
  *
  *	STAMPS	0xfa 0x80 clock (32) has-table (1) stamp (32)			to a neighbour; no answer
  *	GET	0xfa 0x81 stamp (32) offset (4)					to a neighbour

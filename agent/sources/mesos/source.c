@@ -14,10 +14,6 @@
 #define GONE_AFTER (10 * NSEC_PER_SEC)
 /* How often vipd checks whether backends on unreachable agents have ended. */
 #define UNREACHABLE_TICK (3 * NSEC_PER_SEC)
-/* For this long after its start, vipd sends other nodes no table of VIPs that still lacks the services from outside
- * Mesos: nodes of version 0.1.0 take these from the table, and would lose them. Nodes wait a second longer for a table
- * before they poll the Mesos masters themselves. */
-#define WAIT_FOR_OTHERS (3 * NSEC_PER_SEC)
 /* A node begins to poll after WAIT_MIN without a proof, unless its settings say later. It then has TIME_TO_POLL to find the
  * leader. The sum is the bound that docs/reference/times.md promises. */
 #define WAIT_MIN (6 * NSEC_PER_SEC)
@@ -144,19 +140,18 @@ static struct publish_status published(const struct mesos_source *m)
 
 static bool is_fit_to_publish(const struct mesos_source *m, const struct vip_table *whole)
 {
-	return m->own_from && whole && whole->tasks && whole->tasks->serial >= m->own_from &&
-	       (!whole->lacks || now_ns() - m->opened > WAIT_FOR_OTHERS);
+	return m->own_from && whole && whole->tasks && whole->tasks->serial >= m->own_from;
 }
 
-/* Sends `whole`, the table of all VIPs, to the other nodes if it is ready for that. Call this while the Mesos master on
- * this node leads. Returns whether this node should use that master's tables, and not those that another node still
- * sends. */
+/* Sends the tasks of `whole`, the table of all VIPs, to the other nodes if they come from the Mesos master on this node.
+ * Call this while that master leads. Returns whether this node should use that master's tables, and not those that
+ * another node still sends. */
 static bool lead(struct mesos_source *m, const struct vip_table *whole)
 {
 	bool fit = is_fit_to_publish(m, whole);
 	const struct feed_stats *feed = feed_stats(m->feed);
 	bool used = publisher_lead(
-		m->publisher, feed->last_success, feed->slowness, fit ? whole : NULL);
+		m->publisher, feed->last_success, feed->slowness, fit ? whole->tasks : NULL);
 	struct publish_status s = published(m);
 
 	if (fit && s.mode == PUBLISH_LEADING && whole->tasks == m->choice.table &&

@@ -5,8 +5,7 @@
  * publisher has sent it, and choose.h decides which one counts. Until the first of these, the last table counts that this
  * node or a neighbour remembers (memory.h, memory_sync.h).
  *
- * On the node of the leading master it also publishes the whole table, services included, because nodes of version 0.1.0
- * have no other way to learn of these.
+ * On the node of the leading master it also publishes the table of tasks.
  *
  * The table of tasks lists the VIPs of Mesos' tasks with their backends. The feed is the client of Mesos' API. The
  * publisher is the vipd beside the leading master, which sends its table to all nodes.

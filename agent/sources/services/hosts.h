@@ -87,8 +87,8 @@ const struct document_head *hosts_find_remembered(
  *
  * CONFIRMED is when this node last knew the services of all nodes, and SEEN is when the line's node was last known to
  * live. If LIVES is 1, the last CONFIRMED replaces SEEN. FELL is the incarnation that was down, and DOUBT says whether
- * its results are unconfirmed or have ended. UNSURE means that this node has not heard of it since a reboot. Older
- * releases neither write nor read LIVES and DOUBT, and 0.2.0 not even STALE.
+ * its results are unconfirmed or have ended. UNSURE means that this node has not heard of it since a reboot. Files of
+ * earlier releases lack LIVES and DOUBT, and those of 0.2.0 also STALE.
  *
  * With `only_changes`, it has what must follow the text of the last call: the first line, the nodes that have changed,
  * and "gone ID" for those to forget. Later lines override earlier ones.

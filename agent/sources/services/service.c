@@ -787,14 +787,9 @@ static void write_tagged(FILE *f, const struct offered *o)
 
 static const char *first_word(const struct offered *o)
 {
-	bool hidden = o->state == OFFERED_UNTRIED || o->state == OFFERED_NEVER_PASSED ||
-		      options_hide_backend(&o->options);
-
 	if (o->state == OFFERED_CRASHED)
 		return "crashed";
-	if (o->owner)
-		return "tagged";
-	return hidden ? "offer" : "service";
+	return o->owner ? "tagged" : "service";
 }
 
 static void write_service(FILE *f, const struct offered *o)
@@ -837,12 +832,10 @@ static void write_endpoint(FILE *f, const char *word, const struct ip_addr *a, u
 static const char *const check_hosts[] = {
 	[CHECK_HOST_BACKEND] = "backend", [CHECK_HOST_IPV6] = "ipv6", [CHECK_HOST_ANY] = "host"};
 
-/* Older versions skip all that follows a line that they do not know, up to the next service. So new lines come last.
- * They would send a check of another port to the service's own, where a standby may pass; so they get one that fails. */
+/* A reader skips all that follows a line that it does not know, up to the next service. So new lines come last. */
 static void write_own(FILE *f, const struct offered *o)
 {
-	fprintf(f, "from %016" PRIx64 " %s\n", o->file,
-		o->check_port.number ? "/bin/false" : str_or(o->check, ""));
+	fprintf(f, "from %016" PRIx64 " %s\n", o->file, str_or(o->check, ""));
 	write_endpoint(f, "container", &o->container.address, o->container.port);
 	write_endpoint(f, "container", &o->container.address6, o->container.port);
 	for (size_t i = 0; i < ARRAY_SIZE(o->targets); i++)

@@ -27,26 +27,26 @@
  *	sick				see offered.sick
  *
  * The number says when the file was written, in s since 1970. A service with a check has one more word for the last
- * result: "new", "never" (only failures), "ok" or "bad". A line begins with "offer" instead of "service" where nodes of
- * version 0.1.0 have to skip it: before the first success, and with `primary` or `address`.
+ * result: "new", "never" (only failures), "ok" or "bad". Readers take "offer" for "service": 0.10.0 sends that word, and
+ * state files have it.
  *
- * A service that tags offer (sources/local/) has the word "tagged", which older nodes skip, and more lines. Its last word can
+ * A service that tags offer (sources/local/) has the word "tagged", and more lines. Its last word can
  * also be "stop", or "wrong" if it only tells of a mistake. claims.h explains the last line:
  *
  *	tagged tcp 31000 web:80 web.1f2e3d4c 0 never
  *	by nomad/default allocation 1f2e3d4c-... of job web
  *	family 4
- *	routes traefik shop.example.com/api
+ *	routes external shop.example.com/
  *	why its check fails: alive
  *	fix what to do about a mistake
  *	routers router=shop priority=46 tls shop.example.com/api
  *	lease task			a program has chosen the port (enum lease_term)
  *	claim nomad/default web 1767225600 0
  *
- * `routers` (traefik/router.h) replaces `routes`, which has only what a pool of version 0.2.0 may serve. A mistake has those
- * routers that lead to no backend.
+ * `routes` has the names of vipd.host, and `routers` those of Traefik (traefik/router.h). If both are there, `routers`
+ * counts. A mistake has those routers that lead to no backend.
  *
- * An instance that has crashed has the word "crashed", so that older nodes skip it. It has the line `why`, and a container `by`.
+ * An instance that has crashed has the word "crashed". It has the line `why`, and a container `by`.
  * The result "stays" is for `outlasts_others`.
  *
  * agent/base/ini.h has the syntax of the files. Pure.

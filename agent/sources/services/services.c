@@ -590,8 +590,8 @@ struct services *services_free(struct services *s)
 {
 	if (!s)
 		return NULL;
-	if (timer_is_on(s->write) || (s->of_others != KNOWLEDGE_NONE && state_file_has_changes(s->file)))
-		write_memory(s, false); /* an older release may follow */
+	if (timer_is_on(s->write))
+		write_memory(s, false);
 	state_file_free(s->file);
 	sd_event_source_disable_unref(s->write);
 	sd_event_source_disable_unref(s->tick);

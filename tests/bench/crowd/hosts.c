@@ -213,10 +213,7 @@ static struct overlay_node describe(unsigned int host)
 		.told = now_ns(),
 		.by_majority = true,
 		.n_addresses = n_families,
-		.addresses = {address_of(host, false), address_of(host, true)},
-		.can_forget = true,
-		.obeys_orders = true,
-		.tells_problems = true};
+		.addresses = {address_of(host, false), address_of(host, true)}};
 
 	sprintf(n.name, "host%u", host);
 	strcpy(n.version, version_text);

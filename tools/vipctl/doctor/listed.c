@@ -5,9 +5,7 @@
 
 #include "tools/vipctl/answer.h"
 
-#define RESTART "vipctl is newer than the running vipd: systemctl restart vipd"
-
-/* Returns vipd's list of problems, or NULL if vipd does not run or is too old to have such a list. */
+/* Returns vipd's list of problems, or NULL if vipd does not run. */
 static json_object *list_of(const struct facts *f)
 {
 	return get(get(f->status, "problems"), "list");
@@ -51,11 +49,6 @@ void listed_add_rest(const struct facts *f, struct findings *out)
 {
 	out->check = "vipd";
 	out->title = NULL;
-	if (f->status && !list_of(f))
-		findings_add(out,
-			has(f->status, "verdict", "problem") ? SEVERITY_ERROR : SEVERITY_WARNING,
-			get_text(f->status, "summary", NULL), RESTART,
-			"this vipd is too old to list its problems");
 	FOR_ITEMS (p, list_of(f)) {
 		size_t k = 0;
 

@@ -8,8 +8,7 @@
 
 /* Adds the problems that belong to the current check, out->check. */
 void listed_add(const struct facts *f, struct findings *out);
-/* Adds the problems that belong to checks which this vipctl does not know. If vipd is too old to
- * list problems, it adds vipd's summary. */
+/* Adds the problems that belong to checks which this vipctl does not know. */
 void listed_add_rest(const struct facts *f, struct findings *out);
 /* Adds the problems that other nodes have reported, and names the nodes whose state is unknown. */
 void listed_add_cluster(const struct facts *f, struct findings *out);

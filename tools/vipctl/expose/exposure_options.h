@@ -2,8 +2,7 @@
 #pragma once
 /*
  * A JSON document defines each pool, an HAProxy load balancer. It has an object for each of HAProxy's backends. This
- * module stores options of `vipctl expose` as keys of that object. Where it can, it uses keys that earlier releases
- * know. It is pure.
+ * module stores options of `vipctl expose` as keys of that object. It is pure.
  */
 #include "tools/vipctl/expose/exposure.h"
 

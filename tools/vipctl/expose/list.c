@@ -9,7 +9,6 @@
 #include "agent/ingress/pool/report.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/expose/exposure_options.h"
-#include "tools/vipctl/expose/remarks.h"
 #include "tools/vipctl/pool_state.h"
 
 /*
@@ -35,7 +34,7 @@ static char *all_options(const struct exposure *x, const struct entrance *e)
 	return xstrdup(text + (n > 0));
 }
 
-static void add_pool(const struct options *command, json_object *list, json_object *pool)
+static void add_pool(json_object *list, json_object *pool)
 {
 	CLEANUP(exposure_done) struct exposure x = {0};
 	bool is_own = exposure_read(get(pool, "document"), &x);
@@ -53,8 +52,6 @@ static void add_pool(const struct options *command, json_object *list, json_obje
 		json_object_object_add(o, "edited", json_object_new_boolean(!is_own));
 		json_object_array_add(list, o);
 	}
-	if (is_own && !command->json)
-		remark_old_nodes(command, &x);
 }
 
 static void show(json_object *list)
@@ -140,7 +137,7 @@ int expose_list(const struct options *o)
 	if (status)
 		return status;
 	FOR_ITEMS (pool, pools)
-		add_pool(o, list, pool);
+		add_pool(list, pool);
 	sites = o->json ? NULL : list_sites(pools);
 	if (o->json)
 		print_json(list);

@@ -6,9 +6,6 @@
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/pool_state.h"
 
-/* This release has added --login and --sticky. */
-#define FIRST_WITH_LOGIN "0.9.0"
-
 void remark_left_out(const struct options *o, const struct entrance *e)
 {
 	AUTO_JSON json_object *vip = e->vip ? ask_pool_vip(o, e->vip) : NULL;
@@ -38,35 +35,4 @@ bool remark_cause(const struct options *o, const char *vip)
 		return true;
 	}
 	return false;
-}
-
-static bool needs_new_vipctl(const struct exposure *x)
-{
-	for (size_t i = 0; i < x->n; i++)
-		if (x->list[i].options.sticky || x->list[i].options.login.user)
-			return true;
-	return false;
-}
-
-void remark_old_nodes(const struct options *o, const struct exposure *x)
-{
-	AUTO_JSON json_object *nodes =
-		needs_new_vipctl(x) ? client_get(o->socket, "/v1/nodes", "") : NULL;
-	const char *first = NULL;
-	size_t n = 0;
-
-	FOR_ITEMS (node, nodes) {
-		const char *version = get_text(node, "software", FIRST_WITH_LOGIN);
-
-		if (get_bool(node, "left") || strverscmp(version, FIRST_WITH_LOGIN) >= 0)
-			continue;
-		first = first ?: get_text(node, "label", "?");
-		n++;
-	}
-	if (n > 0)
-		tell_lines("warning: %s%s a vipd before " FIRST_WITH_LOGIN
-			   ", which serves --login and --sticky. But its vipctl takes pool %s for "
-			   "edited, and refuses to change any site. Change sites on an upgraded "
-			   "node, and do not delete the pool.",
-			first, n > 1 ? " and other nodes have" : " has", x->name);
 }

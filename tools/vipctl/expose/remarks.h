@@ -8,5 +8,3 @@
 void remark_left_out(const struct options *o, const struct entrance *e);
 /* Prints why the VIP does not work, with the fix. Returns false, and prints nothing, if vipd knows of no such cause. */
 bool remark_cause(const struct options *o, const char *vip);
-/* Warns of nodes whose vipctl cannot change the pool `x`. */
-void remark_old_nodes(const struct options *o, const struct exposure *x);

@@ -103,8 +103,7 @@ static bool holds(const struct address_report *a, const char *address)
 
 /*
  * Returns whether clients can use the pool's floating address number `which`, or no node should have that address.
- * Otherwise *ret_error is the reason that a node reports, or NULL. A node of an older release does not report when it
- * has announced the address to the network, so it counts as ready as soon as it has the address.
+ * Otherwise *ret_error is the reason that a node reports, or NULL.
  */
 static bool has_address(json_object *pool, size_t which, const char **ret_error)
 {
@@ -117,7 +116,7 @@ static bool has_address(json_object *pool, size_t which, const char **ret_error)
 
 		if (holds(&a, address)) {
 			*ret_error = a.error;
-			return !a.error && (!a.has_since || a.since);
+			return !a.error && a.since;
 		}
 		if (a.error)
 			*ret_error = a.error;
@@ -235,8 +234,8 @@ static enum certificate_state shake_hands(const char *node, const char *host, bo
 }
 
 /*
- * Returns why the node's last order of a certificate for `host` has failed, or NULL if it has not. Older nodes report
- * only one failure, as "HOST: reason" under the key "certificates".
+ * Returns why the node's last order of a certificate for `host` has failed, or NULL if it has not. The key
+ * "certificates" has the first failure, as "HOST: reason".
  */
 static const char *refusal_of(json_object *instance, const char *host)
 {
