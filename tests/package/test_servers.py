@@ -101,8 +101,9 @@ def test_what_vipd_setup_dns_did_goes_on_working_and_can_be_undone(provider):
     wait_until(lambda: uplinks(host) == [provider.second], "the server follows DHCP", PATIENCE)
     wait_until(lambda: resolves(host, "web.vip.internal") and resolves(host, MIRROR), "all names resolve", PATIENCE)
 
-    for step in steps(section("docs/reference/upgrades.md", "If you upgrade from 0.10.0")):
-        host.run(step.command, timeout=BOOT_TIME)
+    undoing = re.search(r"vipd-setup-dns.*?:\n((?: {8}[^\n]*\n)+)", (REPO / "debian/changelog").read_text(), re.S)[1]
+    for command in undoing.splitlines():
+        host.run(command, timeout=BOOT_TIME)
     assert resolves(host, "web.vip.internal") and resolves(host, "mirror")
     assert not host.path("/etc/resolv.conf").is_symlink()
 
