@@ -3,7 +3,7 @@
 page = custom_target('page', input: ['views/embed_page.py', 'views/page.html'], output: 'page.c',
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 # vipctl links it, too.
-lib_findings = static_library('findings', 'findings.c', 'old_keys.c', 'put.c',
+lib_findings = static_library('findings', 'findings.c', 'put.c',
   dependencies: [dep_mesos, dep_json], include_directories: root_inc, implicit_include_directories: false)
 dep_findings = declare_dependency(link_with: lib_findings, dependencies: [dep_mesos, dep_json], include_directories: root_inc)
 lib_inspect = static_library('inspect',
