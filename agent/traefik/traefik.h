@@ -3,7 +3,7 @@
 /*
  * Traefik's labels, which are the same text on a Mesos task, on a container, and as a tag of Nomad or Consul. A router has
  * a fault unless vipd understands all that it says, or knows that the rest cannot restrict access or change where a
- * request goes (docs/reference/pool-keys.md). Pure.
+ * request goes (docs/reference/labels.md). Pure.
  *
  * A pool is one of vipd's HAProxy load balancers. It serves the routers without a fault, in Traefik's place.
  */
