@@ -6,6 +6,9 @@
  *
  * systemd holds the ports over a restart or a crash, and a query by UDP stays there until it is answered. TCP connections end
  * with the process. A stop gives their look-ups another 0.5 s; one that waits for a name is reset, as are all at a crash.
+ *
+ * While the whole process is frozen, look-ups on this host can fail until systemd's watchdog
+ * replaces it.
  */
 #include "agent/config.h"
 #include "agent/dns/dns_message.h"

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A host that reaches the others gets their news, whatever lies between them. With -s, the scenarios print the figures
-of docs/dev/benchmarks.md."""
+of docs/dev/figures.md."""
 import time
 
 import pytest

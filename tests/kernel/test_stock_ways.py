@@ -258,7 +258,7 @@ def test_a_reload_of_the_firewall_loses_nothing(world, name):
 @pytest.mark.long
 @pytest.mark.parametrize("case", ["protected", "ipv6", "container", "bound", "port", "no NAT"])
 def test_what_a_pool_of_200_loses(world, case):
-    """The figures of docs/dev/benchmarks.md (pytest -s prints them): 200 open connections, then 400 by a second
+    """The figures of docs/dev/figures.md (pytest -s prints them): 200 open connections, then 400 by a second
     VIP, with 1,200 source ports. A kernel that stops colliding fails this, and the docs can change."""
     node, port = world.node, world.port
     first, second = (V6, W6) if case == "ipv6" else (V, V if case == "port" else W)

@@ -13,8 +13,20 @@
  * 4. A node that has lost both the cluster and its servers leaves the address to the others.
  *
  * candidates.h makes the input, and ingress/address.h carries the decision out on the network.
- * docs/reference/ingress.md has the promises that tests/sim/sim_address.c checks. The module is pure, and its times are
+ * tests/sim/address_promises.h has what the rules promise. The module is pure, and its times are
  * monotonic.
+ *
+ * Known limits:
+ * - If the ranks of two nodes change within a second, the holder may hand the address over in vain.
+ * - A holder behind a queue of 2 to 3 s keeps the address, although HAProxy's connections to other
+ *   hosts run out of time.
+ * - If half of the cluster is deleted and not forgotten, a pool without a working server is
+ *   stranded everywhere. Another machine at a deleted public host's address can make the holder let
+ *   go.
+ * - If a pool names its servers only by address, a spare of two that loses its private network can
+ *   take a floating address before HAProxy's checks fail.
+ * - Two hosts that boot together after months meet each other, and may run `address_command`. So
+ *   may one whose `state_dir` was copied without its times.
  */
 #include "agent/base/util.h"
 

@@ -18,6 +18,9 @@
  *
  * Each node lists its services in a document, which gossip copies to all nodes. The overlay is the gossip network by
  * which nodes learn who is up. A memory is what a node has saved of these documents for its next start.
+ *
+ * A primary may come back as a replica. So after a goodbye, or a silence of `dead_confirm`, it gets
+ * no connections until it passes again, unless the same vipd still runs there.
  */
 #include "agent/cluster/facts/documents.h"
 #include "agent/cluster/liveness.h"
