@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * Whenever something changes that decides about an instance (instance.h), on_timer() places all pools and starts a job. When that is
- * done, the other nodes are told. balancer_parts.h lists the files that do these steps.
+ * done, the other nodes are told. balancer_state.h lists the files that do these steps.
  */
 #include "agent/ingress/balancer.h"
 
@@ -11,26 +11,17 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
-#include "agent/ingress/balancer_parts.h"
+#include "agent/ingress/balancer_jobs.h"
+#include "agent/ingress/balancer_place.h"
+#include "agent/ingress/balancer_report.h"
+#include "agent/ingress/balancer_tasks.h"
 #include "agent/ingress/haproxy/folder.h"
+#include "agent/ingress/vips.h"
 #include "agent/ingress/watchdog.h"
 #include "agent/readiness/maintainer.h"
 
 /* Changes that come together are taken together. */
 #define GATHER (10 * NSEC_PER_MSEC)
-
-void balancer_arm(struct balancer *b, nsec_t when)
-{
-	uint64_t usec = when / NSEC_PER_USEC, armed = 0;
-	int on = SD_EVENT_OFF;
-
-	sd_event_source_get_enabled(b->timer, &on);
-	sd_event_source_get_time(b->timer, &armed);
-	if (when == UINT64_MAX || (on != SD_EVENT_OFF && armed <= usec))
-		return;
-	sd_event_source_set_time(b->timer, usec);
-	sd_event_source_set_enabled(b->timer, SD_EVENT_ONESHOT);
-}
 
 void balancer_look(struct balancer *b)
 {
@@ -40,6 +31,49 @@ void balancer_look(struct balancer *b)
 		(b->report.json && b->report.drained != balancer_is_drained(b)) ||
 		(b->n && cluster_is_leaving(b->cluster)))
 		balancer_arm(b, now_ns());
+}
+
+void balancer_take(void *balancer, const struct table_change *change)
+{
+	struct balancer *b = balancer;
+
+	b->table = change->table;
+	b->n_routed = vips_count_routed(b->n_routed, change->diff);
+	balancer_look(b);
+	if (balancer_is_affected(b, change))
+		balancer_arm(b, now_ns());
+}
+
+const struct node_report *balancer_report(const struct balancer *b)
+{
+	return b->report.json ? &b->report : NULL;
+}
+
+bool balancer_holds_address(const struct balancer *b)
+{
+	for (size_t i = 0; i < b->n; i++)
+		if (addresses_has(b->addresses, &b->instances[i].address))
+			return true;
+	return false;
+}
+
+bool balancer_hands_over(const struct balancer *b)
+{
+	for (const struct instance *i = b->instances; i && i < b->instances + b->n; i++)
+		if (i->text && !i->address.family &&
+			(i->leave_at || i->relieved || (b->job && b->needs_another_job)))
+			return pulse_state(b->pulse) < PROXY_HANGS;
+	return false;
+}
+
+uint64_t balancer_reloads(const struct balancer *b, enum reload_reason reason)
+{
+	return b->n_reloads[reason];
+}
+
+const struct slots *balancer_slowed(const struct balancer *b)
+{
+	return b->slowed;
 }
 
 bool balancer_is_in_step(const struct balancer *b)

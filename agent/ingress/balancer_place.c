@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Decides by pool/rules.h which pools and pool addresses this node should have, and adds or removes them. */
+#include "agent/ingress/balancer_place.h"
+
 #include <sys/param.h>
 
 #include "agent/base/log.h"
-#include "agent/ingress/balancer_parts.h"
+#include "agent/ingress/balancer_tasks.h"
 #include "agent/ingress/pool/candidates.h"
 #include "agent/ingress/stranded.h"
 
@@ -30,27 +31,6 @@ static struct instance *find(const struct balancer *b, const char *name)
 		if (strcmp(b->instances[i].name, name) == 0)
 			return &b->instances[i];
 	return NULL;
-}
-
-struct instance *balancer_add(struct balancer *b, const char *name)
-{
-	b->instances = xrealloc(b->instances, b->n + 1, sizeof(*b->instances));
-	b->instances[b->n] = (struct instance){.name = xstrdup(name)};
-	return &b->instances[b->n++];
-}
-
-static enum sight sight_of(const struct balancer *b)
-{
-	enum gossip_self self = liveness_get_self(cluster_liveness(b->cluster));
-
-	if (cluster_off(b->cluster) || (self == GOSSIP_SELF_WELL && !b->settles_at))
-		return SIGHT_CLEAR;
-	return self == GOSSIP_SELF_CUT_OFF ? SIGHT_ALONE : SIGHT_NONE;
-}
-
-bool balancer_can_judge(const struct balancer *b)
-{
-	return sight_of(b) == SIGHT_CLEAR;
 }
 
 static uint64_t tried_version_of(const struct instance *i)
@@ -116,7 +96,7 @@ static struct placement decide(const struct round *round, struct instance *i, co
 		.count = (size_t)p->count,
 		.has_address = p->address.family,
 		.floats = *b->config->address_command,
-		.sight = sight_of(b),
+		.sight = balancer_sight(b),
 		.isolation = isolation_of(round, i, p),
 		.pause = MIN(HEALTH_PAUSE, liveness_dead_confirm(in.liveness)),
 		.in_force = i && i->text && !i->leave_at,
@@ -143,7 +123,7 @@ static void want_address(const struct round *round, const struct instance *i, co
 	const struct liveness *nodes = cluster_liveness(b->cluster);
 	struct address_rivals rivals = {.contested = place->contested,
 		.owned = candidates_find_owner(nodes, &round->reports, &p->address).family,
-		.alone = sight_of(b) == SIGHT_ALONE && !place->takes_back,
+		.alone = balancer_sight(b) == SIGHT_ALONE && !place->takes_back,
 		.restrained = *b->config->address_command && i->holder.restraint != RESTRAINT_NONE,
 		.known_at = balancer_can_judge(b) ? b->caught_up_at : UINT64_MAX,
 		.back_at = place->back_at,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
-/* Selects the backends from the table of VIPs that become the servers of this node's pools in HAProxy. */
+#include "agent/ingress/balancer_tasks.h"
+
 #include "agent/base/log.h"
-#include "agent/ingress/balancer_parts.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/tasks.h"
 #include "agent/ingress/vips.h"
@@ -105,8 +105,7 @@ struct slots *balancer_find_tasks(struct balancer *b)
 	return tasks;
 }
 
-/* Returns whether a new table of VIPs may change the servers or routes of this node's pools. */
-static bool affects_pools(const struct balancer *b, const struct table_change *change)
+bool balancer_is_affected(const struct balancer *b, const struct table_change *change)
 {
 	const struct vip_table *old = change->before, *new = change->table;
 	bool vips_differ;
@@ -122,15 +121,4 @@ static bool affects_pools(const struct balancer *b, const struct table_change *c
 	if (old->pools == new->pools)
 		return false;
 	return !old->pools || !new->pools || !vip_table_equal(old->pools, new->pools);
-}
-
-void balancer_take(void *balancer, const struct table_change *change)
-{
-	struct balancer *b = balancer;
-
-	b->table = change->table;
-	b->n_routed = vips_count_routed(b->n_routed, change->diff);
-	balancer_look(b);
-	if (affects_pools(b, change))
-		balancer_arm(b, now_ns());
 }

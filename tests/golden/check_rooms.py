@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Holds the includes of agent/ against ARCHITECTURE.md: each folder may use only what the table there allows, and no
 folders may use each other in a circle. Each folder has a row there. In inspect/, a folder may use only those in the rows
-above its own, and only standing/ may read the judge's reasons.
+above its own, and only standing/ may read the judge's reasons. The files ingress/balancer* use each other in no
+circle either.
 
     check_rooms.py REPOSITORY"""
 import collections
@@ -62,10 +63,18 @@ for file in sorted((root / "agent").rglob("*.[ch]")):
         uses[room].add(other)
         if room != "daemon" and other not in allowed[room]:
             problems.append(f"{name} includes {header}, but {room}/ may not use {other}/")
-try:
-    graphlib.TopologicalSorter(uses).prepare()
-except graphlib.CycleError as e:
-    problems.append("a circle: " + " -> ".join(reversed(e.args[1])))
+
+# A part of the balancer uses the one that defines a function which it names, whichever header declares that.
+parts = {file.name: re.sub(r'/\*.*?\*/|#include "[^"]*"', "", file.read_text(), flags=re.S) for file in (root / "agent/ingress").glob("balancer*.c")}
+homes = {function: part for part, text in parts.items() for function in re.findall(r"^(?!static)\w[^(\n]*\b(\w+)\(", text, re.M)}
+assert "balancer_new" in homes, "the balancer's functions are not where this test expects them"
+calls = {part: {homes[word] for word in re.findall(r"\w+", text) if word in homes} - {part} for part, text in parts.items()}
+
+for graph in uses, calls:
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as e:
+        problems.append("a circle: " + " -> ".join(reversed(e.args[1])))
 
 RAW = re.compile(r"\bREASONS?_[A-Z]\w*|\b(readiness_judge|readiness_evidence|judge_vip)\b|(\.|->)(judgement|waived|findings)\b|\bfaults *&[^&]"
                  r"|standing/reasons\.h")

@@ -1,17 +1,24 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The state and the functions that the files balancer*.c share. All of them run in the main loop. They change HAProxy
- * through jobs (job.h), which a worker thread runs one at a time.
+ * The state of the balancer, and what all its steps ask of it. The steps are balancer_place.h, balancer_tasks.h,
+ * balancer_jobs.h and balancer_report.h. All of them run in the main loop. They change HAProxy through jobs (job.h),
+ * which a worker thread runs one at a time.
+ *
+ * Calls go one way, from balancer.c to the steps and from these to this file. A step that needs another round asks for
+ * it by balancer_arm().
  *
  * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run. The balancer
  * decides which pools this node runs.
  */
+#include "agent/cluster/cluster.h"
 #include "agent/ingress/address.h"
-#include "agent/ingress/balancer.h"
+#include "agent/ingress/haproxy/statistics.h"
 #include "agent/ingress/job.h"
+#include "agent/ingress/pool/pools.h"
 #include "agent/ingress/pulse.h"
 #include "agent/ingress/uplinks.h"
+#include "agent/readiness/checker.h"
 
 /* After its start, a node takes no new pools for the time SETTLE, in which it hears which pools the others run. Each
  * node that joins begins this wait anew, but only until SETTLE_MAX after the start. */
@@ -24,7 +31,7 @@ struct balancer {
 	struct cluster *cluster;
 	struct facts *facts;
 	struct checker *checker;
-	balancer_servers_fn on_servers;
+	void (*on_servers)(void *userdata, struct service_key *servers, size_t n);
 	void *userdata;
 	struct haproxy_settings settings;
 	/* Orders certificates; NULL if this node uses no certificate authority. */
@@ -72,19 +79,16 @@ struct balancer {
 	size_t n_routed; /* The number of VIPs in the table that ask pools for a host name. */
 };
 
-/* Sets the timer in balancer.c, so that all pools are placed again at `when` or earlier. */
+/* Sets the timer, so that all pools are placed again at `when` or earlier. */
 void balancer_arm(struct balancer *b, nsec_t when);
-
-/* ---- balancer_place.c ---- */
+/* Adds an instance for the pool with this name. */
 struct instance *balancer_add(struct balancer *b, const char *name);
+
+const char *balancer_role(const struct config *c);
+/* Returns how much of the cluster this node sees. */
+enum sight balancer_sight(const struct balancer *b);
 /* Returns whether this node has heard the other nodes, and reaches enough of them to decide where pools run. */
 bool balancer_can_judge(const struct balancer *b);
-/* Decides by pool/rules.h which pools and addresses this node has. While a job runs, only the addresses change, and the
- * list of instances stays as it is. */
-void balancer_place(struct balancer *b);
-
-/* ---- balancer_report.c ---- */
-const char *balancer_role(const struct config *c);
 /* Returns whether an operator has drained this whole node. */
 bool balancer_is_drained(const struct balancer *b);
 /* Returns whether this node is ready to take an address over: balancer_can_judge() holds, and HAProxy's answer is not
@@ -94,14 +98,3 @@ uint64_t balancer_clients_since(const struct balancer *b, const struct instance 
 /* Returns a message that says why visitors should not come to this node, and how to fix that; NULL if they may come.
  * Caller frees. */
 char *balancer_hindrance(const struct balancer *b, const struct instance *i);
-/* Makes this node's report, and sends it to the other nodes. */
-void balancer_tell(struct balancer *b);
-
-/* Returns the tasks that are the servers of this node's pools. It is in balancer_tasks.c. */
-struct slots *balancer_find_tasks(struct balancer *b);
-
-/* ---- balancer_jobs.c: a job may be started only while no other job runs ---- */
-/* Starts the worker thread. Returns 0 or a negative errno. */
-int balancer_open_jobs(struct balancer *b, sd_event *loop);
-void balancer_read_leftovers(struct balancer *b);
-void balancer_start_job(struct balancer *b);
