@@ -3,6 +3,7 @@
 import base64
 import json
 import runpy
+import signal
 
 import pytest
 from authority import Authority
@@ -120,6 +121,23 @@ def test_the_authority_says_when_to_come_back():
         assert authority.certificate(node, free) != first
         assert [host for _, host, outcome in authority.orders() if outcome == "refused"] == [HOST, "b.example.com"]
         assert typo.popen.wait(30) == 1 and "no node gets certificates for typo.example.org" in typo.output()
+
+
+@pytest.mark.long
+def test_a_renewal_outlasts_the_failure_of_an_older_order():
+    with Cluster(nodes=1) as cluster:
+        b, [node] = Balancers(cluster), cluster.nodes
+        authority = b.authority
+        b.start(node, authority.make_rude({"hosts": "", "status": 403, "detail": "no", "retry_after": 0, "times": 1}))
+        authority.resolve(HOST, node)
+        authority.rude.send(signal.SIGSTOP)
+        b.serve([HOST])
+        wait_until(lambda: HOST in (b.folder(node) / "challenges.map").read_text(), "the first order has begun")
+        command = node.spawn("renew", [VIPCTL, f"--socket={node.socket}", "pool", "renew", HOST])
+        wait_until(lambda: node.api(f"/v1/renewal?host={HOST}")["waiting"], "the node has the request")
+        authority.rude.send(signal.SIGCONT)
+        assert (command.popen.wait(90), command.output()) == (0, f"renewed {HOST} on 1 node\n")
+        assert authority.orders()[0][2] == "refused" and node.vipd.output().count("ingress: new certificate") == 1
 
 
 @pytest.fixture(scope="module")

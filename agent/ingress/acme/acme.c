@@ -655,7 +655,8 @@ static void give(struct acme *a)
 
 /* ---- orders ---- */
 
-/* After a failure. */
+/* Notes that the current order has failed, and frees `error`. A later request to renew does not inherit the failure: it
+ * gets an order of its own at once. */
 static void fail(struct acme *a, const char *host, char *error)
 {
 	struct site *s = find_site(a, host);
@@ -666,6 +667,10 @@ static void fail(struct acme *a, const char *host, char *error)
 	}
 	if (!s->error || strcmp(s->error, error) != 0)
 		log_warning("ingress: no new certificate for %s: %s", host, error);
+	if (a->order_renewal < s->requested) {
+		free(error);
+		return;
+	}
 	free(s->error);
 	s->error = error;
 	s->retry_at =
