@@ -214,7 +214,8 @@ static void test_groups(void **state)
 {
 	struct slots *none = slots_new(), *one = wish(1, 0), *haproxy = slots_lay_out(one, NULL);
 
-	assert_int_equal(follow(none, one), 1);
+	/* No pool that runs has this group, so a reload would not help. */
+	assert_int_equal(follow(none, one), 0);
 	assert_commands(haproxy, none, "set server p.b/service1-1 state maint\n");
 	slots_free(none);
 	slots_free(one);
