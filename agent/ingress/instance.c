@@ -90,6 +90,7 @@ struct instance instance_copy(const struct instance *i)
 		.error = i->next ? NULL : copy_of(i->error),
 		.refusal = now_ns() < i->refused_at + REFUSAL_BACKOFF ? copy_of(i->refusal) : NULL,
 		.refused_at = i->refused_at,
+		.held_back = i->stays_back,
 		.failed_at = i->failed_at,
 		.address = i->address,
 		.address6 = i->address6,

@@ -46,6 +46,8 @@ struct instance {
 	nsec_t refused_at;
 	/* The current job leaves `next` out, because it tries another pool's new document alone. */
 	bool held_back;
+	/* The next job leaves `next` out, too, because HAProxy has not finished its reload with that other document. */
+	bool stays_back;
 	bool wanted; /* The latest placement of all pools has put this pool on this node. */
 	/* This node is drained or shuts down, and another node is to run the pool instead. */
 	bool relieved;

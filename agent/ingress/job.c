@@ -262,7 +262,7 @@ static bool narrow_down(struct job *j)
 
 /* Finds the pools that make HAProxy refuse its configuration. Pools can clash with each other, and HAProxy finds some
  * mistakes only when it starts. So new versions of pools are tried one at a time, before any running pool is given up.
- * The next job tries the versions that were held back. */
+ * The first job after the end of the reload tries the versions that were held back. */
 static void find_culprits(struct job *j)
 {
 	while (j->report.refused && narrow_down(j))
@@ -422,6 +422,12 @@ static void retry_after_reload(struct job *j)
 		apply(j, false);
 }
 
+/* Returns whether a reload may still be under way. */
+static bool awaits_reload(const struct job *j)
+{
+	return (j->report.late && !j->report.refused) || j->report.outcome == HAPROXY_SILENT;
+}
+
 /* Makes HAProxy run the job's pools. The first try applies all pools at once. If that fails, each pool is checked
  * alone, so that a bad one does not stop the others. If HAProxy still refuses them together, find_culprits() searches
  * on. */
@@ -446,6 +452,10 @@ static void change_haproxy(struct job *j)
 		if (is_tried(instance) && j->report.outcome == HAPROXY_DONE) {
 			instance_set(&instance->text, STEAL(instance->next));
 			instance->version = instance->next_version;
+		}
+		if (instance->held_back && awaits_reload(j)) {
+			instance->held_back = false;
+			instance->stays_back = true;
 		}
 		find_served(j, instance);
 	}

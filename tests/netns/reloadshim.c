@@ -4,6 +4,7 @@
  * stats.cfg, the last file of its configuration.
  *
  *   RELOADSHIM_HOLD=FILE  HAProxy waits while this file exists.
+ *   RELOADSHIM_SLOW=FILE  HAProxy waits for longer than vipd does if this file exists.
  *   RELOADSHIM_FAIL=FILE  HAProxy then gets an error if this file exists.
  */
 #include <dlfcn.h>
@@ -12,6 +13,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+/* vipd waits for 8 s. */
+#define SLOW_S 10
 
 /* <stdio.h> is left out, because it would rename this function to fopen64(). */
 void *slow_fopen(const char *path, const char *mode) __asm__("fopen");
@@ -29,6 +33,8 @@ void *slow_fopen(const char *path, const char *mode)
 
 	while (is_last && is_set("RELOADSHIM_HOLD"))
 		usleep(10000);
+	if (is_last && is_set("RELOADSHIM_SLOW"))
+		sleep(SLOW_S);
 	if (is_last && is_set("RELOADSHIM_FAIL")) {
 		errno = EIO;
 		return NULL;

@@ -15,7 +15,7 @@ class Balancer:
 
     def __init__(self, cluster):
         self.node, self.client = cluster.nodes[0], cluster.master
-        self.folder, self.hold, self.fail = (self.node.dir / name for name in ("ingress", "hold", "fail"))
+        self.folder, self.hold, self.slow, self.fail = (self.node.dir / n for n in ("ingress", "hold", "slow", "fail"))
         self.folder.mkdir()
         for port in 8080, 8081:
             self.node.spawn(f"web{port}", [HELLOWORLD, "-listen", f":{port}", "-host", f"web{port}"])
@@ -24,14 +24,15 @@ class Balancer:
                                     services_dir=self.node.dir, ingress_role="slave_public")
         self.node.start_vipd()
         start_haproxy(self.node, self.folder, ["env", f"LD_PRELOAD={BUILD}/tests/netns/reloadshim.so",
-                                               f"RELOADSHIM_HOLD={self.hold}", f"RELOADSHIM_FAIL={self.fail}"])
+                                               f"RELOADSHIM_HOLD={self.hold}", f"RELOADSHIM_SLOW={self.slow}",
+                                               f"RELOADSHIM_FAIL={self.fail}"])
         self.put("create", 80)
         self.wait_serving(80)
         self.reloads_before = reloads(self.folder)
 
-    def put(self, verb, port):
+    def put(self, verb, port, name="lb"):
         file = self.node.dir / f"{port}.json"
-        file.write_text(json.dumps({"name": "lb", "haproxy": {
+        file.write_text(json.dumps({"name": name, "haproxy": {
             "frontends": [{"bindPort": port, "linkBackend": {"defaultBackend": "web"}}],
             "backends": [{"name": "web", "services": [{"vip": "web:8080"}]}]}}))
         self.node.spawn(f"{verb}{port}", [VIPCTL, f"--socket={self.node.socket}", "pool", verb, file])
@@ -103,6 +104,32 @@ def test_an_update_waits_for_a_late_reload_and_is_not_blamed_for_it(balancer):
     balancer.hold.unlink()
     balancer.wait_serving(82)
     assert balancer.count_reloads() == 2
+
+
+@pytest.mark.long
+def test_new_versions_of_several_pools_are_tried_alone_after_a_late_refusal(balancer):
+    """Four reloads fail: one with the first pool's new version, one with both pools', and one with each alone."""
+    def are_both_refused():
+        errors = [i.get("error") for pool in balancer.node.api("/v1/pools") for i in pool["instances"]]
+        return sum("does not start" in str(error) for error in errors) == 2 and not (balancer.folder / "old").exists()
+
+    balancer.begin_late_reload()
+    balancer.put("create", 82, "other")
+    wait_until(lambda: [len(pool["instances"]) for pool in balancer.node.api("/v1/pools")] == [1, 1], "vipd has both")
+    balancer.slow.touch()
+    balancer.fail.touch()
+    balancer.hold.unlink()
+    wait_until(are_both_refused, "vipd has refused both versions", 120, 0.5)
+    time.sleep(7)  # vipd repeats a failed update after 5 s, unless HAProxy has refused it.
+    assert balancer.has_files_for(80) and balancer.servers(80) and balancer.count_reloads() == 4
+
+
+@pytest.mark.long
+def test_the_servers_of_a_pool_that_cannot_run_cause_no_reload(balancer):
+    balancer.put("create", 8080, "other")
+    wait_until(lambda: "already in use" in str(balancer.node.api("/v1/pools")), "vipd has tried the pool")
+    time.sleep(7)  # vipd tries again after 5 s.
+    assert balancer.count_reloads() == 0
 
 
 @pytest.mark.quick
