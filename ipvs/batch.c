@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #ifndef SOL_NETLINK
 #define SOL_NETLINK 270
@@ -30,6 +31,20 @@
 /* Answers thrown away at most after an error, in receives: a dump of 32 kB parts has far
  * fewer; a socket that never runs dry must not hold us. */
 #define BATCH_DRAIN_MAX 100000
+
+int batch_socket(int protocol, int flags, uint32_t groups)
+{
+	const struct sockaddr_nl a = {.nl_family = AF_NETLINK, .nl_groups = groups};
+	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | flags, protocol), r;
+
+	if (fd < 0)
+		return -errno;
+	if (bind(fd, (const struct sockaddr *)&a, sizeof(a)) == 0)
+		return fd;
+	r = -errno;
+	close(fd);
+	return r;
+}
 
 static void enlarge(int fd, int force, int option)
 {
@@ -59,8 +74,21 @@ int batch_init(struct batch *b, int fd, size_t n_max)
 	return 0;
 }
 
+int batch_open(struct batch *b, int protocol, size_t n_max)
+{
+	int fd = batch_socket(protocol, 0, 0), r = fd < 0 ? fd : batch_init(b, fd, n_max);
+
+	if (r == 0)
+		b->owns_fd = true;
+	else if (fd >= 0)
+		close(fd);
+	return r;
+}
+
 void batch_done(struct batch *b)
 {
+	if (b->owns_fd)
+		close(b->fd);
 	free(b->tags);
 	free(b->buffer);
 	free(b->received);

@@ -3,7 +3,7 @@
 /*
  * Netlink messages in bulk over one socket: commands in batches with one acknowledgement
  * each, and requests with an answer of many parts. Of any netlink family: knows headers,
- * sequence numbers and errors, nothing of what the messages say.
+ * sequence numbers and errors, nothing of what the messages say. Netlink sockets are opened here.
  */
 #include <linux/netlink.h>
 #include <stdbool.h>
@@ -23,7 +23,8 @@
 #define BATCH_RECEIVE_SIZE 65536
 
 struct batch {
-	int fd;            /* not owned */
+	int fd;
+	bool owns_fd;
 	uint32_t sequence; /* the last one used */
 	size_t n, n_max;   /* messages in the buffer */
 	size_t *tags;      /* of each message */
@@ -39,9 +40,15 @@ typedef void (*batch_error_fn)(void *userdata, size_t tag, int error);
  * (after it has read the rest). */
 typedef int (*batch_answer_fn)(void *userdata, const struct nlmsghdr *message);
 
+/* Opens a netlink socket, and binds it. `flags` is 0 or SOCK_NONBLOCK. `groups` has a bit for each
+ * multicast group to listen to. Returns the descriptor or a negative errno. */
+int batch_socket(int protocol, int flags, uint32_t groups);
+
 /* Enlarges the socket's buffers and asks for small acknowledgements. Up to n_max commands
  * go out in one send. 0 or -ENOMEM. */
 int batch_init(struct batch *b, int fd, size_t n_max);
+/* Works like batch_init(), but with a new socket, which batch_done() closes. 0 or a negative errno. */
+int batch_open(struct batch *b, int protocol, size_t n_max);
 void batch_done(struct batch *b);
 
 /* Copies a command into the batch, which must not be full; its sequence number and flags

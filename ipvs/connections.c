@@ -11,6 +11,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "batch.h"
+
 /* The kernel sends a netlink dump in parts of up to this many bytes. */
 #define DUMP_PART 32768
 /* The size of the buffer for a conntrack dump request, in bytes. A request with a full filter has about 110. */
@@ -268,10 +270,10 @@ static int dump_tracked(
 	_Alignas(struct nlmsghdr) char bytes[REQUEST_MAX] = {0};
 	const struct nlmsghdr *request = put_dump_request(bytes, protocol, like);
 	_Alignas(struct nlmsghdr) char part[DUMP_PART];
-	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER), r;
+	int fd = batch_socket(NETLINK_NETFILTER, 0, 0), r;
 
 	if (fd < 0)
-		return -errno;
+		return fd;
 	r = send(fd, request, request->nlmsg_len, 0) < 0 ? MNL_CB_ERROR : MNL_CB_OK;
 	while (r == MNL_CB_OK) {
 		ssize_t n = recv(fd, part, sizeof(part), MSG_DONTWAIT);
@@ -291,13 +293,12 @@ int connections_read_tracked(const struct vip_connection *like, connection_fn fn
 
 int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata)
 {
-	struct dump d = {.fn = is_stale,
-		.userdata = userdata,
-		.fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER)};
+	struct dump d = {
+		.fn = is_stale, .userdata = userdata, .fd = batch_socket(NETLINK_NETFILTER, 0, 0)};
 	int r;
 
 	if (d.fd < 0)
-		return -errno;
+		return d.fd;
 	r = dump_tracked(
 		IPPROTO_UDP, &(struct vip_connection){.vip.address.family = family}, on_udp, &d);
 	close(d.fd);

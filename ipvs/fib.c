@@ -10,7 +10,6 @@
 #include <linux/rtnetlink.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 /* The most netlink commands that are sent in one system call. */
 #define BATCH 512
@@ -42,23 +41,12 @@ static const struct kind any_rule = {0}, lookup_rule = {RT_TABLE_MAIN, FR_ACT_TO
 
 static int open_batch(struct batch *b)
 {
-	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE), on = 1, r;
+	int r = batch_open(b, NETLINK_ROUTE, BATCH), on = 1;
 
-	*b = (struct batch){.fd = fd};
-	if (fd < 0)
-		return -errno;
 	/* With strict checking (Linux 4.20 and later), the kernel filters a dump by the fields of the request. */
-	(void)setsockopt(fd, SOL_NETLINK, NETLINK_GET_STRICT_CHK, &on, sizeof(on));
-	r = batch_init(b, fd, BATCH);
-	if (r < 0)
-		close(fd);
+	if (r == 0)
+		(void)setsockopt(b->fd, SOL_NETLINK, NETLINK_GET_STRICT_CHK, &on, sizeof(on));
 	return r;
-}
-
-static void close_batch(struct batch *b)
-{
-	close(b->fd);
-	batch_done(b);
 }
 
 static struct nlmsghdr *begin(void *buf, uint16_t type, const struct kind *kind, uint8_t family)
@@ -101,9 +89,12 @@ static int on_attribute(const struct nlattr *a, void *userdata)
 		route->table = mnl_attr_get_u32(a);
 	else if (type == RTA_GATEWAY || type == RTA_VIA || type == RTA_MULTIPATH)
 		route->direct = false;
-	if (type == RTA_GATEWAY && size == ip_addr_len(route->network.family)) {
-		route->gateway.family = route->network.family;
-		memcpy(route->gateway.bytes, mnl_attr_get_payload(a), size);
+	if ((type == RTA_GATEWAY || type == RTA_PREFSRC) &&
+		size == ip_addr_len(route->network.family)) {
+		struct ip_addr *address = type == RTA_GATEWAY ? &route->gateway : &route->source;
+
+		address->family = route->network.family;
+		memcpy(address->bytes, mnl_attr_get_payload(a), size);
 	}
 	return MNL_CB_OK;
 }
@@ -190,7 +181,7 @@ static int each(batch_answer_fn on_answer, struct reader reader)
 	if (reader.link)
 		mnl_attr_put_u32(h, RTA_OIF, (uint32_t)reader.link);
 	r = batch_request(&b, h, on_answer, &reader);
-	close_batch(&b);
+	batch_done(&b);
 	/* These errors mean an empty result: the kernel lacks this address family, or has no route in it. */
 	return r == -EAFNOSUPPORT || r == -EOPNOTSUPP || r == -ENOENT ? 0 : r;
 }
@@ -260,7 +251,7 @@ static int on_match(void *userdata, const struct nlmsghdr *message)
 }
 
 static int look_up(struct batch *b, const struct ip_addr *source, const struct ip_addr *to,
-	struct fib_route *route)
+	bool whole, struct fib_route *route)
 {
 	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
 	struct nlmsghdr *h = begin(buf, RTM_GETROUTE, &(struct kind){0}, to->family);
@@ -273,7 +264,8 @@ static int look_up(struct batch *b, const struct ip_addr *source, const struct i
 	 * RTM_F_FIB_MATCH asks for the whole routing entry, not for one chosen next hop. Only IPv4 needs
 	 * RTM_F_LOOKUP_TABLE to report which table the entry is in.
 	 */
-	rt->rtm_flags = RTM_F_FIB_MATCH | (to->family == AF_INET ? RTM_F_LOOKUP_TABLE : 0);
+	if (whole)
+		rt->rtm_flags = RTM_F_FIB_MATCH | (to->family == AF_INET ? RTM_F_LOOKUP_TABLE : 0);
 	rt->rtm_dst_len = (uint8_t)(8 * size);
 	mnl_attr_put(h, RTA_DST, size, to->bytes);
 	if (source) {
@@ -295,9 +287,21 @@ int fib_look_up(
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < n && r == 0; i++)
-		r = look_up(&b, source, &to[i], &routes[i]);
-	close_batch(&b);
+		r = look_up(&b, source, &to[i], true, &routes[i]);
+	batch_done(&b);
 	return r;
+}
+
+struct fib_route fib_next_hop(const struct ip_addr *to)
+{
+	struct fib_route route = {0};
+	struct batch b;
+
+	if (batch_open(&b, NETLINK_ROUTE, 1) == 0) {
+		(void)look_up(&b, NULL, to, false, &route);
+		batch_done(&b);
+	}
+	return route;
 }
 
 /* ---- changing ---- */
@@ -329,7 +333,7 @@ static int change(uint16_t type, const struct fib_route *routes, size_t n)
 		if (r == 0 && (batch_full(&b) || i + 1 == n))
 			r = batch_flush(&b, on_error, &refused);
 	}
-	close_batch(&b);
+	batch_done(&b);
 	return r ? r : refused;
 }
 
@@ -375,6 +379,6 @@ int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_ther
 	r = change_rule(&b, is_there, order[!is_there], network, length);
 	if (r == 0)
 		r = change_rule(&b, is_there, order[is_there], network, length);
-	close_batch(&b);
+	batch_done(&b);
 	return r;
 }

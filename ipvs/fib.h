@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Routes other than those of VIPs (route.h), in the calling thread's network namespace. Each function returns 0 or a negative errno. */
+/* Routes other than those of VIPs (route.h), in the calling thread's network namespace. An int result is 0 or a negative errno. */
 #include "model.h"
 
 struct fib_route {
@@ -12,6 +12,7 @@ struct fib_route {
 	uint32_t table;
 	/* The family is AF_UNSPEC if the route has no gateway, several, or one of the other family. */
 	struct ip_addr gateway;
+	struct ip_addr source; /* The preferred source address; AF_UNSPEC if there is none. */
 };
 typedef void (*fib_fn)(void *userdata, const struct fib_route *route);
 
@@ -30,6 +31,8 @@ int fib_has_source_rule(uint8_t family, bool *ret);
 /* Writes the route that packets take to each of `n` addresses; all zeros if there is none. `source` may be NULL. */
 int fib_look_up(
 	const struct ip_addr *source, const struct ip_addr *to, size_t n, struct fib_route *routes);
+/* Returns the link, gateway and source that the kernel chooses for a packet to `to`; all zeros if it does not tell. */
+struct fib_route fib_next_hop(const struct ip_addr *to);
 
 /* A barrier is an `unreachable` route of vipd's to one address. It lies in the local table, where neither policy rules
  * nor routing daemons see it. Its metric lies between FIB_BARRIER_METRIC and twice that, so a VIP's own route wins. */

@@ -57,8 +57,7 @@ static const struct set_spec set_specs[] = {
 
 struct ipset_socket {
 	struct ipset_session *session;
-	struct mnl_socket *reader;
-	struct batch batch; /* of the reader */
+	struct batch batch; /* for reading */
 };
 
 static const struct set_spec *find_spec(uint8_t family, bool has_ports)
@@ -151,14 +150,6 @@ static int open_session(struct ipset_socket *s)
 	return 0;
 }
 
-static int open_reader(struct ipset_socket *s)
-{
-	s->reader = mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
-	if (!s->reader || mnl_socket_bind(s->reader, 0, MNL_SOCKET_AUTOPID) < 0)
-		return -errno;
-	return batch_init(&s->batch, mnl_socket_get_fd(s->reader), 1);
-}
-
 static int set_exists(struct ipset_socket *s, const struct set_spec *spec);
 
 int ipset_socket_open(struct ipset_socket **ret)
@@ -172,7 +163,7 @@ int ipset_socket_open(struct ipset_socket **ret)
 	r = open_session(s);
 	pthread_mutex_unlock(&libipset_lock);
 	if (!r)
-		r = open_reader(s);
+		r = batch_open(&s->batch, NETLINK_NETFILTER, 1);
 	/* A kernel that refuses the reader's protocol fails here, where the caller can name ipset as the cause. */
 	if (!r && set_exists(s, &set_specs[0]) == -EPROTONOSUPPORT)
 		r = -EPROTONOSUPPORT;
@@ -189,8 +180,6 @@ struct ipset_socket *ipset_socket_free(struct ipset_socket *s)
 	if (!s)
 		return NULL;
 	batch_done(&s->batch);
-	if (s->reader)
-		mnl_socket_close(s->reader);
 	pthread_mutex_lock(&libipset_lock);
 	if (s->session)
 		ipset_session_fini(s->session);

@@ -27,17 +27,9 @@
 #define NEWS_MAX 256
 
 struct lease_socket {
-	struct mnl_socket *socket, *news;
+	int news;
 	struct batch batch;
 };
-
-static int open_news(struct lease_socket *s)
-{
-	const unsigned int groups = RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR;
-
-	s->news = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC | SOCK_NONBLOCK);
-	return s->news && mnl_socket_bind(s->news, groups, MNL_SOCKET_AUTOPID) == 0 ? 0 : -errno;
-}
 
 int lease_socket_open(struct lease_socket **ret)
 {
@@ -46,13 +38,9 @@ int lease_socket_open(struct lease_socket **ret)
 
 	if (!s)
 		return r;
-	s->socket = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC);
-	if (!s->socket || mnl_socket_bind(s->socket, 0, MNL_SOCKET_AUTOPID) < 0)
-		r = -errno;
-	else
-		r = batch_init(&s->batch, mnl_socket_get_fd(s->socket), 1);
-	if (r >= 0)
-		r = open_news(s);
+	s->news = batch_socket(
+		NETLINK_ROUTE, SOCK_NONBLOCK, RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR);
+	r = s->news < 0 ? s->news : batch_open(&s->batch, NETLINK_ROUTE, 1);
 	if (r < 0) {
 		lease_socket_free(s);
 		return r;
@@ -66,10 +54,8 @@ struct lease_socket *lease_socket_free(struct lease_socket *s)
 	if (!s)
 		return NULL;
 	batch_done(&s->batch);
-	if (s->socket)
-		mnl_socket_close(s->socket);
-	if (s->news)
-		mnl_socket_close(s->news);
+	if (s->news >= 0)
+		close(s->news);
 	free(s);
 	return NULL;
 }
@@ -184,7 +170,7 @@ int lease_set(struct lease_socket *s, int link, const struct ip_addr *address, u
 
 int lease_news_fd(const struct lease_socket *s)
 {
-	return mnl_socket_get_fd(s->news);
+	return s->news;
 }
 
 /* An address has gone, or a link has got a network. Each lease that is prolonged is a message, too. */

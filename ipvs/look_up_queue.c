@@ -11,6 +11,7 @@
 #include <netinet/udp.h>
 #include <unistd.h>
 
+#include "batch.h"
 #include "look_ups.h"
 #include "packet.h"
 
@@ -71,8 +72,8 @@ int look_up_queue_open(struct look_up_queue *q, int fd)
 		return -errno;
 	if (fd >= 0)
 		return 0;
-	q->fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_NETFILTER);
-	return q->fd < 0 ? -errno : bind_queue(q->fd);
+	q->fd = batch_socket(NETLINK_NETFILTER, SOCK_NONBLOCK, 0);
+	return q->fd < 0 ? q->fd : bind_queue(q->fd);
 }
 
 void look_up_queue_close(struct look_up_queue *q)

@@ -12,6 +12,8 @@
 #include <stdbool.h>
 #include <unistd.h>
 
+#include "batch.h"
+
 /* NETCONFA_FORCE_FORWARDING of Linux 6.17, which turns IPv6 forwarding on for one interface. Older headers lack it. */
 #define FORCE_FORWARDING 9
 /* The kernel sends a netlink dump in parts of up to this many bytes. */
@@ -67,10 +69,10 @@ static int ask(uint16_t type, size_t header, mnl_cb_t take)
 	int r = -EINTR;
 
 	for (int i = 0; i < DUMP_TRIES && r == -EINTR; i++) {
-		int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
+		int fd = batch_socket(NETLINK_ROUTE, 0, 0);
 
 		if (fd < 0)
-			return -errno;
+			return fd;
 		result = 0;
 		r = dump(fd, type, header, take, &result);
 		close(fd);
@@ -102,25 +104,10 @@ int netconf_last_port(void)
 	return ask(RTM_GETLINK, sizeof(struct ifinfomsg), on_port);
 }
 
-int netconf_subscribe(int protocol, uint32_t groups)
-{
-	const struct sockaddr_nl a = {.nl_family = AF_NETLINK, .nl_groups = groups};
-	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, protocol);
-	int r;
-
-	if (fd < 0)
-		return -errno;
-	if (bind(fd, (const struct sockaddr *)&a, sizeof(a)) == 0)
-		return fd;
-	r = -errno;
-	close(fd);
-	return r;
-}
-
 int netconf_watch(void)
 {
-	return netconf_subscribe(
-		NETLINK_ROUTE, 1U << (RTNLGRP_IPV4_NETCONF - 1) | 1U << (RTNLGRP_IPV6_NETCONF - 1));
+	return batch_socket(NETLINK_ROUTE, SOCK_NONBLOCK,
+		1U << (RTNLGRP_IPV4_NETCONF - 1) | 1U << (RTNLGRP_IPV6_NETCONF - 1));
 }
 
 /* ENOBUFS means that notifications were lost. That does no harm, because they are discarded here anyway. */

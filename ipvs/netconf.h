@@ -20,7 +20,5 @@ int netconf_last_port(void);
 /* Returns a descriptor that becomes readable when the forwarding settings may have changed, or an interface has come
  * or gone; or a negative errno. */
 int netconf_watch(void);
-/* Returns the same for other multicast groups of a netlink protocol. `groups` has a bit for each. */
-int netconf_subscribe(int protocol, uint32_t groups);
 /* Discards the messages on such a descriptor, so that it is no longer readable. */
 void netconf_clear(int fd);

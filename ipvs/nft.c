@@ -21,6 +21,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/xt_CT.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 /* The most netlink messages in one nftables transaction. */
 #define MESSAGES_MAX 4096
@@ -39,8 +40,8 @@
 #define DOCKER_OUT "filter-forward-out__"
 
 struct nft {
-	struct mnl_socket *socket, *news;
-	/* `batch` is for transactions, and `questions` for queries. Both send through `socket`. */
+	int news;
+	/* `batch` is for transactions, and `questions` for queries. They share one socket. */
 	struct batch batch, questions;
 	/*
 	 * The address families (NETCONF_* bits) in which the table NFT_TABLE_HELD exists, a copy of the NAT chains that
@@ -86,7 +87,7 @@ static int set_listening(struct nft *n, bool on)
 	int option = on ? NETLINK_ADD_MEMBERSHIP : NETLINK_DROP_MEMBERSHIP;
 	int group = NFNLGRP_NFTABLES;
 
-	if (mnl_socket_setsockopt(n->news, option, &group, sizeof(group)) < 0)
+	if (setsockopt(n->news, SOL_NETLINK, option, &group, sizeof(group)) < 0)
 		return -errno;
 	return 0;
 }
@@ -598,7 +599,7 @@ int nft_sweep(struct nft *n, uint8_t family)
 
 int nft_news_fd(const struct nft *n)
 {
-	return mnl_socket_get_fd(n->news);
+	return n->news;
 }
 
 /* Returns the message's string attribute of this type, or "" if it has none. */
@@ -654,10 +655,12 @@ void nft_take_news(struct nft *n, struct nft_news *news)
 
 /* --- opening and closing --------------------------------------------------- */
 
-static int connect_socket(struct mnl_socket **s, unsigned int groups)
+static uint32_t port_id(int fd)
 {
-	*s = mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
-	return *s && mnl_socket_bind(*s, groups, MNL_SOCKET_AUTOPID) == 0 ? 0 : -errno;
+	struct sockaddr_nl own = {0};
+
+	(void)getsockname(fd, (struct sockaddr *)&own, &(socklen_t){sizeof(own)});
+	return own.nl_pid;
 }
 
 /*
@@ -668,18 +671,19 @@ static int listen_to_others(struct nft *n)
 {
 	struct sock_filter code[] = {
 		BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct nlmsghdr, nlmsg_pid)),
-		BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, htonl(mnl_socket_get_portid(n->socket)), 0, 1),
+		BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, htonl(port_id(n->batch.fd)), 0, 1),
 		BPF_STMT(BPF_RET | BPF_K, 0),
 		BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),
 	};
 	const struct sock_fprog program = {sizeof(code) / sizeof(*code), code};
 	const int size = BATCH_SOCKET_BUFFER;
-	int r = connect_socket(&n->news, 1U << (NFNLGRP_NFTABLES - 1));
+	int r;
 
-	if (r < 0)
-		return r;
-	(void)setsockopt(nft_news_fd(n), SOL_SOCKET, SO_RCVBUFFORCE, &size, sizeof(size));
-	r = setsockopt(nft_news_fd(n), SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program));
+	n->news = batch_socket(NETLINK_NETFILTER, 0, 1U << (NFNLGRP_NFTABLES - 1));
+	if (n->news < 0)
+		return n->news;
+	(void)setsockopt(n->news, SOL_SOCKET, SO_RCVBUFFORCE, &size, sizeof(size));
+	r = setsockopt(n->news, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program));
 	return r < 0 ? -errno : 0;
 }
 
@@ -690,11 +694,11 @@ int nft_open(struct nft **ret)
 
 	if (!n)
 		return -ENOMEM;
-	r = nft_kernel_is_before("4.18") ? -EPROTONOSUPPORT : connect_socket(&n->socket, 0);
+	n->news = -1;
+	r = nft_kernel_is_before("4.18") ? -EPROTONOSUPPORT
+					 : batch_open(&n->batch, NETLINK_NETFILTER, MESSAGES_MAX);
 	if (r == 0)
-		r = batch_init(&n->batch, mnl_socket_get_fd(n->socket), MESSAGES_MAX);
-	if (r == 0)
-		r = batch_init(&n->questions, mnl_socket_get_fd(n->socket), 4);
+		r = batch_init(&n->questions, n->batch.fd, 4);
 	if (r == 0)
 		r = read_generation(n, &(uint32_t){0});
 	if (r == -EINVAL) /* A kernel without nf_tables answers with EINVAL. */
@@ -715,10 +719,8 @@ struct nft *nft_free(struct nft *n)
 		return NULL;
 	batch_done(&n->batch);
 	batch_done(&n->questions);
-	if (n->socket)
-		mnl_socket_close(n->socket);
-	if (n->news)
-		mnl_socket_close(n->news);
+	if (n->news >= 0)
+		close(n->news);
 	free(n);
 	return NULL;
 }

@@ -28,7 +28,6 @@
 #define LINK_KIND "dummy"
 
 struct route_socket {
-	struct mnl_socket *socket;
 	struct batch batch;
 	char device[IF_NAMESIZE];
 };
@@ -235,18 +234,12 @@ int route_socket_open(const char *device, size_t batch, struct route_socket **re
 	if (!s)
 		return -ENOMEM;
 	strcpy(s->device, device);
-	s->socket = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC);
-	if (!s->socket || mnl_socket_bind(s->socket, 0, MNL_SOCKET_AUTOPID) < 0) {
-		r = -errno;
-		route_socket_free(s);
-		return r;
-	}
-	mnl_socket_setsockopt(s->socket, NETLINK_GET_STRICT_CHK, &one, sizeof(one));
-	r = batch_init(&s->batch, mnl_socket_get_fd(s->socket), batch);
+	r = batch_open(&s->batch, NETLINK_ROUTE, batch);
 	if (r < 0) {
-		route_socket_free(s);
+		free(s);
 		return r;
 	}
+	(void)setsockopt(s->batch.fd, SOL_NETLINK, NETLINK_GET_STRICT_CHK, &one, sizeof(one));
 	*ret = s;
 	return 0;
 }
@@ -256,8 +249,6 @@ struct route_socket *route_socket_free(struct route_socket *s)
 	if (!s)
 		return NULL;
 	batch_done(&s->batch);
-	if (s->socket)
-		mnl_socket_close(s->socket);
 	free(s);
 	return NULL;
 }

@@ -29,6 +29,7 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
+#include "batch.h"
 #include "packet.h"
 
 /* A conntrack entry that track() creates expires after this many seconds, unless a packet uses it. */
@@ -47,9 +48,9 @@ int tickle_open(struct tickle *t, bool tracked)
 	if (t->raw4 < 0)
 		return -errno;
 	t->raw6 = packet_socket(AF_INET6);
-	t->diag = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+	t->diag = batch_socket(NETLINK_SOCK_DIAG, 0, 0);
 	if (tracked)
-		t->conntrack = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
+		t->conntrack = batch_socket(NETLINK_NETFILTER, 0, 0);
 	return 0;
 }
 

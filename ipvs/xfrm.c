@@ -2,7 +2,6 @@
 #include "xfrm.h"
 
 #include "batch.h"
-#include "netconf.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>
@@ -84,22 +83,19 @@ int xfrm_each_policy(xfrm_fn fn, void *userdata)
 	const struct nlmsghdr request = {
 		NLMSG_HDRLEN, XFRM_MSG_GETPOLICY, NLM_F_REQUEST | NLM_F_DUMP};
 	struct batch b;
-	int fd, r;
+	int r;
 
 	if (!is_loaded())
 		return 0;
-	fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_XFRM);
-	if (fd < 0)
-		return -errno;
-	r = batch_init(&b, fd, 1);
-	if (r == 0)
-		r = batch_request(&b, &request, on_policy, &(struct reader){fn, userdata});
+	r = batch_open(&b, NETLINK_XFRM, 1);
+	if (r < 0)
+		return r;
+	r = batch_request(&b, &request, on_policy, &(struct reader){fn, userdata});
 	batch_done(&b);
-	close(fd);
 	return r;
 }
 
 int xfrm_watch(void)
 {
-	return netconf_subscribe(NETLINK_XFRM, 1U << (XFRMNLGRP_POLICY - 1));
+	return batch_socket(NETLINK_XFRM, SOCK_NONBLOCK, 1U << (XFRMNLGRP_POLICY - 1));
 }

@@ -44,9 +44,7 @@ struct answer {
 
 int diag_open(void)
 {
-	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_SOCK_DIAG);
-
-	return fd < 0 ? -errno : fd;
+	return batch_socket(NETLINK_SOCK_DIAG, SOCK_NONBLOCK, 0);
 }
 
 int diag_dump(uint8_t protocol, uint32_t states, uint16_t port, batch_answer_fn fn, void *userdata)
@@ -60,9 +58,8 @@ int diag_dump(uint8_t protocol, uint32_t states, uint16_t port, batch_answer_fn 
 			.idiag_states = states,
 			.id.idiag_sport = htons(port)},
 	};
-	AUTO_CLOSE int fd = diag_open();
 	struct batch b;
-	int r = fd < 0 ? fd : batch_init(&b, fd, 1), r6;
+	int r = batch_open(&b, NETLINK_SOCK_DIAG, 1), r6;
 
 	if (r < 0)
 		return r;
@@ -275,15 +272,12 @@ int diag_filter(int fd, const uint16_t *ports, size_t n, bool connections)
 
 int diag_open_events(bool *ret_everywhere)
 {
-	struct sockaddr_nl a = {.nl_family = AF_NETLINK};
 	const int one = 1;
 	int fd = diag_open(), r;
 
 	if (fd < 0)
 		return fd;
 	r = diag_filter(fd, NULL, 0, false);
-	if (r == 0 && bind(fd, (struct sockaddr *)&a, sizeof(a)) < 0)
-		r = -errno;
 	if (r < 0) {
 		close(fd);
 		return r;

@@ -11,6 +11,7 @@
 
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
+#include "ipvs/batch.h"
 #include "ipvs/connections.h"
 
 /* The size of the buffer for netlink messages. A conntrack entry takes some 300 bytes. */
@@ -55,7 +56,7 @@ static struct service_key read_answer(const struct nlmsghdr *h, const struct ser
 
 int nat_open(void)
 {
-	return socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_NETFILTER);
+	return batch_socket(NETLINK_NETFILTER, SOCK_NONBLOCK, 0);
 }
 
 struct service_key nat_find_target(int kernel, int fd, const struct service_key *to)

@@ -8,8 +8,8 @@
  */
 #include "ipvs/model.h"
 
-/* Returns the socket `kernel` for nat_find_target(), or -1. Keep it open: closing it waits for whatever other programs
- * do in nftables. */
+/* Returns the socket `kernel` for nat_find_target(), or a negative errno. Keep it open: closing it waits for whatever
+ * other programs do in nftables. */
 int nat_open(void);
 /* `fd` is a socket with a local address that has sent a packet to `to`. Returns where DNAT has sent that packet
  * instead. The result is all zeros if the packet went to `to` or to an address that IPVS cannot use, or if the kernel

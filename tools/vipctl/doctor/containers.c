@@ -20,6 +20,7 @@
 #include "agent/base/array.h"
 #include "agent/base/node.h"
 #include "agent/base/text.h"
+#include "ipvs/batch.h"
 #include "tools/vipctl/doctor/facts.h"
 #include "tools/vipctl/doctor/probe.h"
 
@@ -84,7 +85,7 @@ static int on_nsid(const struct nlmsghdr *h, void *userdata)
  */
 static bool is_linked(int pid)
 {
-	AUTO_CLOSE int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
+	AUTO_CLOSE int fd = batch_socket(NETLINK_ROUTE, 0, 0);
 	_Alignas(struct nlmsghdr) char buf[256] = {0};
 	struct nlmsghdr *h = mnl_nlmsg_put_header(buf);
 	bool linked = false;
