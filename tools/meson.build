@@ -7,7 +7,7 @@ vipload = executable('vipload', 'vipload/vipload.c', dependencies: [dep_hostport
 # What vipctl is made of besides its commands; tests link it, too.
 dep_resolv = cc.find_library('resolv')
 lib_vipctl = static_library('vipctl',
-  'vipctl/answer.c', 'vipctl/client.c', 'vipctl/columns.c', 'vipctl/echo.c', 'vipctl/host_names.c', 'vipctl/json_errors.c', 'vipctl/program.c', 'vipctl/show.c', 'vipctl/style.c', 'vipctl/suggest.c',
+  'vipctl/answer.c', 'vipctl/client.c', 'vipctl/columns.c', 'vipctl/echo.c', 'vipctl/host_names.c', 'vipctl/json_errors.c', 'vipctl/show.c', 'vipctl/style.c', 'vipctl/suggest.c',
   'vipctl/doctor/check_cluster.c', 'vipctl/doctor/check_containers.c', 'vipctl/doctor/check_daemon.c', 'vipctl/doctor/check_dcos.c', 'vipctl/doctor/check_host.c', 'vipctl/doctor/check_link.c',
   'vipctl/doctor/check_haproxy.c',
   'vipctl/doctor/check_tuning.c', 'vipctl/doctor/check_names.c', 'vipctl/doctor/check_network.c',

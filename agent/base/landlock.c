@@ -7,6 +7,7 @@
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 
+#include "agent/base/program.h"
 #include "agent/base/util.h"
 
 /*
@@ -43,37 +44,37 @@ void landlock_allow(int rules, const char *path)
 		(void)syscall(SYS_landlock_add_rule, rules, RULE_PATH_BENEATH, &rule, 0);
 }
 
-struct start {
+struct run {
 	int rules;
-	const char *command;
-	FILE *output;
-	int error;
+	const char *const *argv;
+	char **out, **errors;
+	int result;
 };
 
 /*
- * Applies the Landlock rules and starts the command. This runs in a thread of its own, because a thread can never get
- * rid of the rules again. The child process inherits them.
+ * Applies the Landlock rules and runs the program. This is a thread of its own, because a thread can never get rid of
+ * the rules again. The child process inherits them.
  */
-static void *restrict_and_start(void *userdata)
+static void *restrict_and_run(void *userdata)
 {
-	struct start *s = userdata;
+	struct run *run = userdata;
 
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
-		syscall(SYS_landlock_restrict_self, s->rules, 0) == 0)
-		/* NOLINTNEXTLINE(cert-env33-c): the caller quotes the command */
-		s->output = popen(s->command, "re");
-	s->error = errno;
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ||
+		syscall(SYS_landlock_restrict_self, run->rules, 0) < 0)
+		run->result = -errno;
+	else
+		run->result = program_run(run->argv[0], run->argv, run->out, run->errors);
 	return NULL;
 }
 
-FILE *landlock_popen(int rules, const char *command)
+int landlock_run(int rules, const char *const *argv, char **ret_out, char **ret_errors)
 {
-	struct start s = {rules, command};
+	struct run run = {rules, argv, ret_out, ret_errors};
 	pthread_t thread;
-	int r = pthread_create(&thread, NULL, restrict_and_start, &s);
+	int r = pthread_create(&thread, NULL, restrict_and_run, &run);
 
-	if (r == 0)
-		pthread_join(thread, NULL);
-	errno = r ? r : s.error;
-	return s.output;
+	if (r != 0)
+		return -r;
+	pthread_join(thread, NULL);
+	return run.result;
 }

@@ -58,9 +58,19 @@ def test_secrets_and_the_systems_files_stay_open(folder):
     assert ask(folder, frontend=frontend, backend=backend) == "valid\n"
 
 
-def test_a_haproxy_that_needs_other_files_still_checks(folder, monkeypatch):
+@pytest.mark.parametrize("loader", ["/bin/sh", "{}/sh"], ids=["library", "loader"])
+def test_a_haproxy_that_needs_other_files_still_checks(folder, monkeypatch, loader):
+    shutil.copy("/bin/sh", folder / "sh")
     write(folder / "library", f'exec {shutil.which("haproxy")} "$@"\n')
-    write(folder / "haproxy", f"#!/bin/sh\n. {folder}/library\n", 0o755)
-    monkeypatch.setenv("PATH", str(folder), prepend=os.pathsep)
+    write(folder / "haproxy", f"#!{loader.format(folder)}\n. {folder}/library\n", 0o755)
+    (folder / "unshare").symlink_to(shutil.which("unshare"))
+    monkeypatch.setenv("PATH", str(folder))  # The search would go on to the system's HAProxy.
     said = ask(folder)
     assert "without Landlock" in said and said.endswith("\nvalid\n")
+
+
+def test_a_haproxy_that_dies_refuses_the_pool(folder, monkeypatch):
+    write(folder / "haproxy", "#!/bin/sh\necho last words >&2\nkill -KILL $$\n", 0o755)
+    monkeypatch.setenv("PATH", str(folder), prepend=os.pathsep)
+    said = ask(folder)
+    assert "last words" in said and "cannot start" not in said

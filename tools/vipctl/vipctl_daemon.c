@@ -10,13 +10,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/base/program.h"
 #include "agent/base/util.h"
 #include "agent/table/reject.h"
 #include "agent/table/task_id.h"
 #include "answer.h"
 #include "client.h"
 #include "columns.h"
-#include "program.h"
 #include "show.h"
 #include "vip_clients.h"
 #include "vipctl.h"

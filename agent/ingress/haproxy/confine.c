@@ -64,7 +64,7 @@ static void allow_system(int rules)
 	allow_with_links(rules, "/etc/pki/tls/certs", 1);
 }
 
-/* Allows access to `program` wherever the shell may find it: at its absolute path, or else in each folder of PATH. */
+/* Allows access to `program` wherever posix_spawnp() may find it: at its absolute path, or else in each folder of PATH. */
 static void allow_program(int rules, const char *program)
 {
 	AUTO_FREE char *folders = xstrdup(*program == '/' ? "" : str_or(getenv("PATH"), ""));

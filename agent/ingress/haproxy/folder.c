@@ -15,12 +15,12 @@
 
 #include "agent/base/landlock.h"
 #include "agent/base/log.h"
+#include "agent/base/program.h"
 #include "agent/base/shortage.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/confine.h"
 #include "agent/ingress/haproxy/dispatch.h"
 #include "agent/ingress/haproxy/naming.h"
-#include "agent/ingress/haproxy/syntax.h"
 
 /* The longest path of the folder with HAProxy's internal sockets. HAProxy accepts 97 bytes for a socket's path, and the
  * slash and the socket's name take 17. */
@@ -179,34 +179,27 @@ static char *alerts_of(const char *output)
 	return text;
 }
 
-/* The exit status of a shell that does not find the program. */
-#define SHELL_NOT_FOUND 127
-#define OUTPUT_MAX 65536
-
-/* Runs HAProxy under the Landlock rule set `rules`, or unconfined if `rules` is negative. Returns the wait status or a
- * negative errno. */
-static int run(const struct haproxy_settings *settings, int rules, const char *arguments,
-	char output[static OUTPUT_MAX])
+/* Runs HAProxy under the Landlock rule set `rules`, or unconfined if `rules` is negative. Returns what program_run()
+ * does, and replaces *output by all that HAProxy has written. */
+static int run(int rules, const char *const *argv, char **output)
 {
-	AUTO_FREE char *word = syntax_quote("%s", settings->program);
-	AUTO_FREE char *command = xasprintf("exec %s %s 2>&1", word, arguments);
-	/* NOLINTNEXTLINE(cert-env33-c): all paths are vipd's own, and quoted */
-	FILE *program = rules < 0 ? popen(command, "re") : landlock_popen(rules, command);
+	AUTO_FREE char *out = NULL, *errors = NULL;
+	int status = rules < 0 ? program_run(argv[0], argv, &out, &errors)
+			       : landlock_run(rules, argv, &out, &errors);
 
-	if (!program)
-		return -errno;
-	output[fread(output, 1, OUTPUT_MAX - 1, program)] = '\0';
-	return pclose(program);
+	free(*output);
+	*output = xasprintf("%s%s", str_or(errors, ""), str_or(out, ""));
+	return status;
 }
 
 /* Returns whether the Landlock rules keep HAProxy from starting at all, for example because its libraries are in /opt.
  * The caller then does without the rules. This trial reads no configuration, so a crafted pool cannot cause that. */
 static bool needs_other_files(const struct haproxy_settings *settings, int rules)
 {
-	AUTO_FREE char *output = xcalloc(OUTPUT_MAX, 1);
-	int status = run(settings, rules, "-v", output);
+	const char *const argv[] = {settings->program, "-v", NULL};
+	int status = landlock_run(rules, argv, NULL, NULL);
 
-	return status > 0 && WIFEXITED(status) && run(settings, -1, "-v", output) == 0;
+	return (status > 0 || status == -EACCES) && program_run(argv[0], argv, NULL, NULL) == 0;
 }
 
 static void log_unconfined(const struct haproxy_settings *settings, const char *why)
@@ -218,11 +211,11 @@ static void log_unconfined(const struct haproxy_settings *settings, const char *
 }
 
 /* Lets HAProxy check the configuration in `folder`, under Landlock if possible. `rules` is the rule set, or the
- * negative errno of making it. Returns the wait status or a negative errno. */
-static int run_check(const struct haproxy_settings *settings, int rules, const char *folder,
-	char output[static OUTPUT_MAX])
+ * negative errno of making it. The results are those of run(). */
+static int run_check(
+	const struct haproxy_settings *settings, int rules, const char *folder, char **output)
 {
-	AUTO_FREE char *word = syntax_quote("%s", folder), *arguments = xasprintf("-c -f %s", word);
+	const char *const argv[] = {settings->program, "-c", "-f", folder, NULL};
 	int status;
 
 	if (rules < 0 && shortage_is_error(-rules))
@@ -231,28 +224,29 @@ static int run_check(const struct haproxy_settings *settings, int rules, const c
 		log_unconfined(settings,
 			rules == -EPERM ? "vipd's unit or container forbids its system calls"
 					: "the kernel has none");
-	status = run(settings, rules, arguments, output);
-	if (rules < 0 || status <= 0 || strstr(output, "[ALERT]") ||
+	status = run(rules, argv, output);
+	if (rules < 0 || (status <= 0 && status != -EACCES) || strstr(*output, "[ALERT]") ||
 		!needs_other_files(settings, rules))
 		return status;
 	log_unconfined(settings, "it needs files outside the system's folders to start");
-	return run(settings, -1, arguments, output);
+	return run(-1, argv, output);
 }
 
 char *folder_check(const struct haproxy_settings *settings, const char *folder,
 	const struct pool *const *pools, size_t n)
 {
 	AUTO_CLOSE int rules = confine_rules(settings, folder, pools, n);
-	AUTO_FREE char *output = xcalloc(OUTPUT_MAX, 1);
-	int status = run_check(settings, rules, folder, output);
+	AUTO_FREE char *output = NULL;
+	int status = run_check(settings, rules, folder, &output);
 	char *alerts;
 
-	if (status < 0)
-		return xasprintf(FOLDER_UNCHECKED "%s", strerror(-status));
 	if (status == 0)
 		return NULL;
-	if (WIFEXITED(status) && WEXITSTATUS(status) == SHELL_NOT_FOUND)
+	if (status == -ENOENT)
 		return xstrdup("HAProxy is not installed; install the package vipd-ingress");
+	/* A configuration that makes HAProxy crash counts as refused. */
+	if (status < 0 && status != -EINTR)
+		return xasprintf(FOLDER_UNCHECKED "%s", strerror(-status));
 	alerts = alerts_of(output);
 	if (*alerts)
 		return alerts;

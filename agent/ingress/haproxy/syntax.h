@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* Returns the formatted text in quotes, so that HAProxy reads one word. A shell reads it the same way. The text must
- * have no line break. All functions that quote for the configuration build on this one. Caller frees. */
+/* Returns the formatted text in quotes, so that HAProxy reads one word. The text must have no line break.
+ * All functions that quote for the configuration build on this one. Caller frees. */
 __attribute__((format(printf, 1, 2))) char *syntax_quote(const char *format, ...);
 /* Writes `before` as it is, and then the formatted text in quotes. */
 __attribute__((format(printf, 3, 4))) void syntax_put_word(

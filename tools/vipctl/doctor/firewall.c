@@ -8,11 +8,11 @@
 #include <sys/ioctl.h>
 
 #include "agent/base/array.h"
+#include "agent/base/program.h"
 #include "agent/base/sockaddr.h"
 #include "agent/table/names.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/doctor/filter.h"
-#include "tools/vipctl/program.h"
 
 /* ---- reading the host's bridges and firewall rules ---- */
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "tools/vipctl/offer/crash.h"
 
+#include "agent/base/program.h"
 #include "agent/base/util.h"
 #include "agent/sources/services/unit_offer.h"
-#include "tools/vipctl/program.h"
 
 /* Returns the command's output, which is empty if it cannot run. Caller frees. */
 static char *output_of(const char *const *argv)

@@ -10,6 +10,7 @@
 #include "agent/base/array.h"
 #include "agent/base/checksum.h"
 #include "agent/base/ini.h"
+#include "agent/base/program.h"
 #include "agent/base/state_file.h"
 #include "agent/base/text.h"
 #include "agent/config.h"
@@ -17,7 +18,6 @@
 #include "agent/table/vip_label.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/client.h"
-#include "tools/vipctl/program.h"
 
 /* The first line of a file that `vipctl offer --keep` writes. Later versions must go on recognising it. */
 #define KEPT_MARK "# Written by vipctl offer --keep; checksum %016" PRIx64 "\n"

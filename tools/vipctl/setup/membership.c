@@ -5,10 +5,10 @@
 #include <sodium.h>
 #include <sys/stat.h>
 
+#include "agent/base/program.h"
 #include "agent/base/state_file.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/client.h"
-#include "tools/vipctl/program.h"
 #include "tools/vipctl/setup/settings.h"
 #include "tools/vipctl/setup/unit.h"
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "tools/vipctl/setup/outcome.h"
 
+#include "agent/base/program.h"
 #include "agent/ingress/acme/order.h"
 #include "gossip/gossip.h"
 #include "tools/vipctl/answer.h"
 #include "tools/vipctl/client.h"
 #include "tools/vipctl/doctor/facts.h"
 #include "tools/vipctl/doctor/probe.h"
-#include "tools/vipctl/program.h"
 #include "tools/vipctl/setup/neighbours.h"
 
 /* How long to wait for vipd to join: 20 s for its start, and eight slow round trips to connect to another node. */

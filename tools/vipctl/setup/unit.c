@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
+#include "agent/base/program.h"
 #include "agent/base/util.h"
-#include "tools/vipctl/program.h"
 
 bool unit_has_systemd(void)
 {
