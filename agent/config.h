@@ -165,8 +165,6 @@ int config_check(struct config *c, FILE *errors);
 /* Tells on `out` the keys whose values differ but take effect only after a restart ("cannot be
  * reloaded"), and returns their number. Reloadable keys are moved from `fresh` to `c`. */
 int config_reload(struct config *c, struct config *fresh, FILE *out);
-/* The host in a master's URL, without brackets. Caller frees. */
-char *config_master_host(const char *url);
 /* The address in a master's URL; AF_UNSPEC if it is a name. */
 struct ip_addr config_master_address(const char *url);
 /* Prints the options for --help: one line each with default. */

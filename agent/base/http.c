@@ -8,26 +8,24 @@
 #include "agent/base/credentials.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/base/url.h"
 
 /* Logs a finished transfer. The log line leaves out the URL's login and query, which may be secret. */
 static void log_transfer(CURL *easy, CURLcode code)
 {
-	const char *url = NULL, *host, *login_end;
+	CLEANUP(url_done) struct url url;
+	const char *text = NULL;
 	curl_off_t n_bytes = 0, took_us = 0;
 	long status = 0;
 
-	curl_easy_getinfo(easy, CURLINFO_EFFECTIVE_URL, &url);
+	curl_easy_getinfo(easy, CURLINFO_EFFECTIVE_URL, &text);
 	curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
 	curl_easy_getinfo(easy, CURLINFO_SIZE_DOWNLOAD_T, &n_bytes);
 	curl_easy_getinfo(easy, CURLINFO_TOTAL_TIME_T, &took_us);
-	host = url ? strstr(url, "://") : NULL;
-	host = host ? host + strlen("://") : "";
-	login_end = memrchr(host, '@', strcspn(host, "/"));
-	if (login_end)
-		host = login_end + 1;
-	log_debug("request to %.*s, after %lld ms: status %ld, %lld bytes%s%s",
-		(int)strcspn(host, "?#"), host, (long long)took_us / 1000, status,
-		(long long)n_bytes, code ? ": " : "", code ? curl_easy_strerror(code) : "");
+	(void)url_parse(str_or(text, ""), &url);
+	log_debug("request to %s:%d%s, after %lld ms: status %ld, %lld bytes%s%s",
+		str_or(url.host, "?"), url.port, str_or(url.path, ""), (long long)took_us / 1000,
+		status, (long long)n_bytes, code ? ": " : "", code ? curl_easy_strerror(code) : "");
 }
 
 void http_client_reap(struct http_client *c)

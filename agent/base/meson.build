@@ -28,16 +28,17 @@ lib_base = static_library('base',
   'strset.c',
   'text.c',
   'turn.c',
+  'url.c',
   'utf8.c',
   'util.c',
   'version.c',
   c_args: conf_args,
-  dependencies: [dep_ipvs, dep_systemd, dep_threads],
+  dependencies: [dep_curl, dep_ipvs, dep_systemd, dep_threads],
   include_directories: root_inc, implicit_include_directories: false)
-dep_base = declare_dependency(link_with: lib_base, dependencies: [dep_ipvs, dep_systemd, dep_threads], include_directories: root_inc)
+dep_base = declare_dependency(link_with: lib_base, dependencies: [dep_curl, dep_ipvs, dep_systemd, dep_threads], include_directories: root_inc)
 
 # For those who ask servers. vipctl does not link it.
 lib_http = static_library('http', 'credentials.c', 'http.c', c_args: conf_args,
-  dependencies: [dep_base, dep_curl, dep_sodium],
+  dependencies: [dep_base, dep_sodium],
   include_directories: root_inc, implicit_include_directories: false)
-dep_http = declare_dependency(link_with: lib_http, dependencies: [dep_base, dep_curl, dep_sodium], include_directories: root_inc)
+dep_http = declare_dependency(link_with: lib_http, dependencies: [dep_base, dep_sodium], include_directories: root_inc)

@@ -3,6 +3,7 @@
 
 #include "agent/base/array.h"
 #include "agent/base/log.h"
+#include "agent/base/url.h"
 
 void contacts_init(
 	struct contacts *c, sd_event *loop, void (*ready)(void *userdata), void *userdata)
@@ -59,7 +60,7 @@ bool contacts_update(struct contacts *c, const struct config *config)
 	bool changed;
 
 	for (char **m = config->masters; m && *m; m++) {
-		AUTO_FREE char *host = config_master_host(*m);
+		AUTO_FREE char *host = url_host(*m);
 		struct ip_addr a = look_up(c, host);
 
 		if (a.family)

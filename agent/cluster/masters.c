@@ -5,6 +5,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/url.h"
 
 bool masters_meet(struct masters *m, const struct ip_addr *address)
 {
@@ -39,7 +40,7 @@ static void add(struct list *l, const struct ip_addr *a)
 static struct ip_addr configured(const struct masters_sources *s, const char *url)
 {
 	struct ip_addr a = config_master_address(url);
-	AUTO_FREE char *host = a.family ? NULL : config_master_host(url);
+	AUTO_FREE char *host = a.family ? NULL : url_host(url);
 
 	if (host && s->resolver)
 		(void)resolver_ask(s->resolver, host, &a); /* else it is none yet */

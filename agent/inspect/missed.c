@@ -7,6 +7,7 @@
 
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/base/url.h"
 #include "agent/inspect/daemon.h"
 #include "agent/kernel/lingering.h"
 #include "agent/table/names.h"
@@ -151,8 +152,7 @@ static bool may_resolve(const struct daemon *d, const char *name)
 static bool is_host_of(char *const *urls, const char *name)
 {
 	for (; urls && *urls; urls++) {
-		const char *start = str_or(strstr(*urls, "//"), "//") + 2;
-		AUTO_FREE char *host = xstrndup(start, strcspn(start, ":/"));
+		AUTO_FREE char *host = url_host(*urls);
 
 		host[names_bare_length(host)] = '\0';
 		if (strcasecmp(host, name) == 0)

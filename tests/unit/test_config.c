@@ -128,6 +128,9 @@ static void test_errors_about_urls_fit_their_key(void **state)
 {
 	static const char *const cases[][2] = {{"masters = http://a:b@c", "into auth_basic_file"},
 		{"marathon = http://a:b@c", "into marathon_basic_file"}, {"marathon = c", ":8080"},
+		{"masters = http://a:1#b@c", "into auth_basic_file"},
+		{"masters = http://a:b?c@d", "into auth_basic_file"},
+		{"masters = http://c:50500000", "each is a URL"},
 		{"publish = c", "own master"}, {"mesos_agent = c", "Mesos agent"}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "agent/base/items.h"
+#include "agent/base/url.h"
 #include "agent/inspect/why/why.h"
 
 /* JSON with ' for ". */
@@ -139,7 +140,7 @@ static char *trace(const char *url, const struct node_health *down)
 	size_t n;
 	FILE *out = open_memstream(&text, &n);
 
-	assert_true(why_is_url(url));
+	assert_true(url_is_http(url));
 	readiness_set_table(readiness, &(struct readiness_table){.table = &table}, 1);
 	readiness_set_healths(readiness, down, down != NULL, 1);
 	list = why_trace_url(&in);

@@ -4,6 +4,7 @@
 #include <curl/curl.h>
 #include <stdio.h>
 
+#include "agent/base/url.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 
@@ -114,25 +115,14 @@ static enum trial_outcome ask(struct trial *t, char **ret_text)
 	return is_error ? TRIAL_SERVER_ERROR : TRIAL_ANSWERED;
 }
 
-/*
- * Returns whether `url` is on the same host as the URL `site`, at the same port or at the default one of HTTP or HTTPS.
- * Both URLs must have a path.
- */
+/* Returns whether `url` is on the same host as the URL `site`, at the same port or at the default one of HTTP or HTTPS. */
 static bool is_within(const char *url, const char *site)
 {
-	static const char *const ways[][2] = {
-		{"http", ""}, {"http", ":80"}, {"https", ""}, {"https", ":443"}};
-	const char *host = strstr(site, "://") + strlen("://");
-	int n_host = (int)(*host == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":/"));
-	bool within = strncasecmp(url, site, (size_t)(strchrnul(host, '/') - site) + 1) == 0;
+	CLEANUP(url_done) struct url u = {0}, s = {0};
 
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
-		AUTO_FREE char *root =
-			xasprintf("%s://%.*s%s/", ways[i][0], n_host, host, ways[i][1]);
-
-		within |= strncasecmp(url, root, strlen(root)) == 0;
-	}
-	return within;
+	return url_parse(url, &u) && url_parse(site, &s) && !u.has_login &&
+	       strcasecmp(u.host, s.host) == 0 &&
+	       (u.has_default_port || (u.tls == s.tls && u.port == s.port));
 }
 
 /*

@@ -4,24 +4,10 @@
 #include "agent/inspect/views/view.h"
 #include "agent/kernel/sysctl.h"
 
-/* User and password of a URL are nobody's business. */
+/* No value has a password: config.c refuses a URL with a login. */
 static void put_value(void *userdata, const char *key, const char *value)
 {
-	AUTO_FREE char *shown = xstrdup("");
-
-	for (const char *rest = value; *rest;) {
-		const char *host = strstr(rest, "://");
-		const char *at = host ? host + 3 + strcspn(host + 3, "@/, ") : NULL;
-		AUTO_FREE char *before = shown;
-
-		if (!host) {
-			shown = xasprintf("%s%s", before, rest);
-			break;
-		}
-		shown = xasprintf("%s%.*s", before, (int)(host + 3 - rest), rest);
-		rest = *at == '@' ? at + 1 : host + 3;
-	}
-	put_string(userdata, key, shown);
+	put_string(userdata, key, value);
 }
 
 /* Those that are vipd's to set, with what they are and should be. */

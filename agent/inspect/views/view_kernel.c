@@ -6,6 +6,7 @@
 #include <errno.h>
 
 #include "agent/base/log.h"
+#include "agent/base/url.h"
 #include "agent/inspect/put.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/inspect/sites/sites.h"
@@ -186,7 +187,7 @@ void view_why(struct daemon *d, const struct control_request *request, struct co
 		reply->body = put_error("q is missing");
 		return;
 	}
-	url = why_is_url(query) ? xstrdup(query) : url_at_pool(d, query);
+	url = url_is_http(query) ? xstrdup(query) : url_at_pool(d, query);
 	vip = url ? vip_in_url(d, url) : NULL;
 	if (url && !vip)
 		view_why_url(d, request, reply, url);

@@ -25,7 +25,6 @@ json_object *why_trace(const struct why_input *in);
 /* The same for a URL of clients outside the cluster, through the pool that serves it: one object, of kind "url" and with a
  * "pool", for each pool that can be meant. Of `in` it needs `query`, `pools`, `table`,
  * `healths`, `readiness` and `liveness`. */
-bool why_is_url(const char *query);
 /* "host:port", also if the port goes without saying; NULL: it is malformed. Caller frees. */
 char *why_url_endpoint(const char *url);
 int why_url_port(const char *url); /* 0: it is malformed */

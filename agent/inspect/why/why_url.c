@@ -10,6 +10,7 @@
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
 #include "agent/base/items.h"
+#include "agent/base/url.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 #include "agent/ingress/labels/deployment.h"
 #include "agent/ingress/labels/grant.h"
@@ -42,11 +43,6 @@ struct request {
 	const char *host, *host_and_port, *path;
 };
 
-bool why_is_url(const char *query)
-{
-	return strncasecmp(query, "http://", 7) == 0 || strncasecmp(query, "https://", 8) == 0;
-}
-
 static char *lower(char *text)
 {
 	for (char *c = text; *c; c++)
@@ -54,57 +50,33 @@ static char *lower(char *text)
 	return text;
 }
 
-/* ":8080"; nothing is the usual one. */
-static bool read_port(const char *text, struct request *r)
+static bool read_url(const char *text, struct arena *arena, struct request *r)
 {
-	char *end = (char *)text;
+	AUTO_FREE char *host = url_host(text);
+	CLEANUP(url_done) struct url url;
 
-	r->port = r->tls ? 443 : 80;
-	if (*text == ':' && text[1])
-		r->port = (int)strtoul(text + 1, &end, 10);
-	else if (*text == ':')
-		end++;
-	return !*end && r->port >= 1 && r->port <= 65535;
-}
-
-static bool read_url(const char *url, struct arena *arena, struct request *r)
-{
-	const char *begin = strchr(url, ':') + 3, *path = begin + strcspn(begin, "/?#");
-	char *authority = arena_strndup(arena, begin, (size_t)(path - begin)), *at, *port;
-
-	*r = (struct request){.tls = tolower((unsigned char)url[4]) == 's'};
-	if ((at = strrchr(authority, '@')))
-		authority = at + 1;
-	port = *authority == '[' ? strchr(authority, ']') : authority;
-	port = port ? port + strcspn(port, ":") : authority;
-	if (port == authority || !read_port(port, r))
+	if (!url_parse(text, &url))
 		return false;
-	r->host = lower(arena_strndup(arena, authority, (size_t)(port - authority)));
-	r->host_and_port = r->port == (r->tls ? 443 : 80)
-				   ? r->host
-				   : arena_printf(arena, "%s:%d", r->host, r->port);
-	r->path = *path == '/' ? arena_strndup(arena, path, strcspn(path, "?#")) : "/";
-	(void)ip_addr_parse(arena_strndup(arena, r->host + (*r->host == '['),
-				    strcspn(r->host + (*r->host == '['), "]")),
-		&r->address);
+	*r = (struct request){url.tls, url.port, .host = arena_strdup(arena, lower(url.host)),
+		.path = arena_strdup(arena, url.path)};
+	r->host_and_port =
+		url.has_default_port ? r->host : arena_printf(arena, "%s:%d", r->host, r->port);
+	(void)ip_addr_parse(host, &r->address);
 	return true;
 }
 
 char *why_url_endpoint(const char *url)
 {
-	struct arena *arena = arena_new();
-	struct request r;
-	char *text = read_url(url, arena, &r) ? xasprintf("%s:%d", r.host, r.port) : NULL;
+	CLEANUP(url_done) struct url u;
 
-	arena_free(arena);
-	return text;
+	return url_parse(url, &u) ? xasprintf("%s:%d", lower(u.host), u.port) : NULL;
 }
 
 int why_url_port(const char *url)
 {
-	AUTO_FREE char *endpoint = why_url_endpoint(url);
+	CLEANUP(url_done) struct url u;
 
-	return endpoint ? atoi(strrchr(endpoint, ':') + 1) : 0;
+	return url_parse(url, &u) ? u.port : 0;
 }
 
 /* What this frontend sees of it. In TLS clients name no host that is an address. */

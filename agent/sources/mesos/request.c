@@ -14,6 +14,7 @@
 #include "agent/base/log.h"
 #include "agent/base/sockaddr.h"
 #include "agent/base/turn.h"
+#include "agent/base/url.h"
 #include "agent/sources/mesos/login.h"
 
 static const struct {
@@ -79,53 +80,13 @@ struct requester {
 
 /* --- where credentials may go ---------------------------------------------- */
 
-/* Scheme, host and port: what a browser would call an origin. */
-struct origin {
-	char *scheme, *host, *port;
-};
-
-static void origin_done(struct origin *o)
-{
-	curl_free(o->scheme);
-	curl_free(o->host);
-	curl_free(o->port);
-}
-
-static int origin_parse(const char *url, struct origin *ret)
-{
-	CURLU *u = curl_url();
-	bool ok;
-
-	*ret = (struct origin){0};
-	if (!u)
-		abort(); /* out of memory */
-	ok = curl_url_set(u, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	     curl_url_get(u, CURLUPART_SCHEME, &ret->scheme, 0) == CURLUE_OK &&
-	     curl_url_get(u, CURLUPART_HOST, &ret->host, 0) == CURLUE_OK &&
-	     curl_url_get(u, CURLUPART_PORT, &ret->port, CURLU_DEFAULT_PORT) == CURLUE_OK;
-	curl_url_cleanup(u);
-	return ok ? 0 : -1;
-}
-
-static bool is_same_origin(const char *a, const char *b)
-{
-	struct origin x = {0}, y = {0};
-	bool same = origin_parse(a, &x) == 0 && origin_parse(b, &y) == 0 &&
-		    strcasecmp(x.scheme, y.scheme) == 0 && strcasecmp(x.host, y.host) == 0 &&
-		    strcmp(x.port, y.port) == 0;
-
-	origin_done(&x);
-	origin_done(&y);
-	return same;
-}
-
 static bool is_trusted(const struct requester *r, const char *url)
 {
-	if (is_same_origin(url, r->base))
+	if (url_same_origin(url, r->base))
 		return true;
 	for (char **m = kinds[r->kind].marathon ? r->config->marathon : r->config->masters; m && *m;
 		m++)
-		if (is_same_origin(url, *m))
+		if (url_same_origin(url, *m))
 			return true;
 	return false;
 }
@@ -509,7 +470,7 @@ void request_begin_beside(struct requester *r, const struct requester *other, en
 
 bool request_is_at(const struct requester *r, const char *url)
 {
-	return is_same_origin(r->url, url);
+	return url_same_origin(r->url, url);
 }
 
 void request_drop(struct requester *r)

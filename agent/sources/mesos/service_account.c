@@ -7,6 +7,7 @@
 
 #include "agent/base/credentials.h"
 #include "agent/base/items.h"
+#include "agent/base/url.h"
 #include "agent/base/util.h"
 
 /* The seconds for which a signed login request is valid. DC/OS warns of more than 600, so the clocks may differ by 300
@@ -83,8 +84,7 @@ static char *make_body(const char *uid, const char *pem, int64_t now)
  * secret. */
 static bool is_url(const char *url)
 {
-	return (strncmp(url, "https://", 8) == 0 || strncmp(url, "http://", 7) == 0) &&
-	       !strpbrk(url, "@ \r\n");
+	return url_is_http(url) && !strpbrk(url, "@ \r\n");
 }
 
 static const char *sign(json_object *account, int64_t now, struct login_request *ret)
