@@ -19,6 +19,7 @@
 #include <microhttpd.h>
 #include <stdio.h>
 #include <sys/socket.h>
+#include <utlist.h>
 
 #include "agent/base/kept.h"
 #include "agent/base/listen.h"
@@ -188,10 +189,7 @@ static void client_add(struct control *c, struct MHD_Connection *conn, void **co
 	client->fd = info ? info->connect_fd : -1;
 	client->asking = true;
 	client->deadline = now_ns() + REQUEST_TIME;
-	client->next = c->clients;
-	if (client->next)
-		client->next->prev = client;
-	c->clients = client;
+	DL_PREPEND(c->clients, client);
 	*context = client;
 	if (c->stats.n_clients++ == 0) {
 		sd_event_source_set_time_relative(c->watch, WATCH_INTERVAL / NSEC_PER_USEC);
@@ -201,12 +199,7 @@ static void client_add(struct control *c, struct MHD_Connection *conn, void **co
 
 static void client_remove(struct control *c, struct client *client)
 {
-	if (client->prev)
-		client->prev->next = client->next;
-	else
-		c->clients = client->next;
-	if (client->next)
-		client->next->prev = client->prev;
+	DL_DELETE(c->clients, client);
 	c->stats.n_clients--;
 	/* If all places were taken, libmicrohttpd listens again only when it is run next. */
 	c->again = true;
@@ -363,12 +356,7 @@ static void on_stream_done(void *userdata)
 {
 	struct stream *s = userdata;
 
-	if (s->prev)
-		s->prev->next = s->next;
-	else
-		s->control->streams = s->next;
-	if (s->next)
-		s->next->prev = s->prev;
+	DL_DELETE(s->control->streams, s);
 	s->control->stats.n_streams--;
 	s->control->n_watching -= s->source.waits;
 	s->source.done(s->source.userdata);
@@ -384,10 +372,7 @@ static struct stream *stream_new(
 	s->control = c;
 	s->connection = conn;
 	s->source = *source;
-	s->next = c->streams;
-	if (s->next)
-		s->next->prev = s;
-	c->streams = s;
+	DL_PREPEND(c->streams, s);
 	c->stats.n_streams++;
 	if (source->waits && c->n_watching++ == 0) {
 		sd_event_source_set_time_relative(c->beat, BEAT_INTERVAL / NSEC_PER_USEC);
@@ -459,10 +444,7 @@ struct control_promise *control_promise(const struct control_request *request)
 	struct control_promise *p = request->promise;
 
 	p->promised = true;
-	p->next = p->control->promises;
-	if (p->next)
-		p->next->prev = p;
-	p->control->promises = p;
+	DL_PREPEND(p->control->promises, p);
 	return p;
 }
 
@@ -477,12 +459,7 @@ static void promise_free(struct control_promise *p)
 
 static void promise_unlink(struct control_promise *p)
 {
-	if (p->prev)
-		p->prev->next = p->next;
-	else
-		p->control->promises = p->next;
-	if (p->next)
-		p->next->prev = p->prev;
+	DL_DELETE(p->control->promises, p);
 }
 
 static void fulfilled(struct control_promise *p)
