@@ -152,7 +152,8 @@ static enum trial_outcome follow_redirects(struct trial *t, char **text)
 	return TRIAL_CIRCLE;
 }
 
-char *trial_url(const char *url)
+/* Returns a copy of the URL in which a name replaces the "*" of a wildcard site. The caller frees it. */
+static char *trial_url(const char *url)
 {
 	const char *host = strstr(url, "://") + strlen("://");
 

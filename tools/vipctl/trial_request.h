@@ -35,6 +35,3 @@ enum trial_outcome {
 /* Sends the request. It and each redirect can take 5 s plus the allowance. *ret_text says what
  * has happened, such as "status 200"; the caller frees it. */
 enum trial_outcome trial_request_send(const struct trial_request *r, char **ret_text);
-/* Returns a copy of the URL in which a name replaces the "*" of a wildcard site. The caller
- * frees it. */
-char *trial_url(const char *url);

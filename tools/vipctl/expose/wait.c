@@ -2,7 +2,6 @@
 /* To see whether a node has a certificate, vipctl makes a TLS handshake like a client. That works with all releases. */
 #include "tools/vipctl/expose/wait.h"
 
-#include <curl/curl.h>
 #include <stdio.h>
 
 #include "agent/base/prefix.h"
@@ -16,6 +15,7 @@
 #include "tools/vipctl/expose/remarks.h"
 #include "tools/vipctl/pool_state.h"
 #include "tools/vipctl/trial_request.h"
+#include "tools/vipctl/why/visitor.h"
 
 /*
  * How long to wait for a node to take the pool's floating address. A node reports an address conflict after 1.3 s, but
@@ -28,8 +28,8 @@
 #define SILENCE (10 * NSEC_PER_SEC)
 /* How long to retry a request to a new site. HAProxy checks a new backend within 2 s. */
 #define ANSWER_PATIENCE (3 * NSEC_PER_SEC)
-/* The timeout for connecting. It allows one slow round trip for TCP, and two for TLS. */
-#define HANDSHAKE_MS ((long)(3 * GOSSIP_ANSWER_TIME / NSEC_PER_MSEC))
+/* The timeout for connecting, and that for the TLS handshake. It allows three slow round trips. */
+#define PROBE_SECONDS ((int)(3 * GOSSIP_ANSWER_TIME / NSEC_PER_SEC))
 #define INTERVAL_US 200000
 
 /*
@@ -178,59 +178,24 @@ enum certificate_state {
 	CERTIFICATE_NO_TERMS,
 };
 
-/* Returns the value of a field, such as "Subject:", of the server's certificate; "" if there is no such field. */
-static const char *field_of(const struct curl_certinfo *info, const char *name)
-{
-	for (const struct curl_slist *l = info->certinfo[0]; l; l = l->next)
-		if (strncmp(l->data, name, strlen(name)) == 0)
-			return l->data + strlen(name);
-	return "";
-}
-
-/*
- * Returns whether the server's certificate is self-signed. That reveals the placeholder which a node serves until it
- * has a real one. Checking the name is not enough: the placeholder has the node's name, which can also be the site's.
- */
-static bool is_self_signed(CURL *easy)
-{
-	struct curl_certinfo *info = NULL;
-
-	return curl_easy_getinfo(easy, CURLINFO_CERTINFO, &info) == CURLE_OK && info &&
-	       info->num_of_certs == 1 &&
-	       strcmp(field_of(info, "Subject:"), field_of(info, "Issuer:")) == 0;
-}
-
 /*
  * Tests by a TLS handshake whether `node` serves a certificate for `host`. Only the name is verified, because this
- * machine need not trust the CA. A self-signed certificate counts only if the operator has supplied it (`is_own`).
+ * machine need not trust the CA. A self-signed certificate counts only if the operator has supplied it (`is_own`): the
+ * placeholder that a node serves at first has the node's name, which can also be the site's.
  */
 static enum certificate_state shake_hands(const char *node, const char *host, bool is_own)
 {
-	AUTO_FREE char *site = xasprintf("https://%s/", host), *url = trial_url(site);
-	AUTO_FREE char *endpoint = join_endpoint(node, 443);
-	AUTO_FREE char *route = xasprintf("::%s", endpoint);
-	struct curl_slist *routes = curl_slist_append(NULL, route);
-	enum certificate_state state = CERTIFICATE_NO_ANSWER;
-	CURL *easy = curl_easy_init();
-	CURLcode code;
+	AUTO_CLOSE int fd = visitor_connect(node, 443, PROBE_SECONDS);
+	AUTO_FREE char *name = visitor_host(host);
+	struct shown_certificate shown;
+	bool is_served;
 
-	if (!easy || !routes)
-		abort();
-	curl_easy_setopt(easy, CURLOPT_URL, url);
-	curl_easy_setopt(easy, CURLOPT_CONNECT_TO, routes);
-	curl_easy_setopt(easy, CURLOPT_NOPROXY, "*");
-	curl_easy_setopt(easy, CURLOPT_CONNECT_ONLY, 1L);
-	curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, 0L);
-	curl_easy_setopt(easy, CURLOPT_CERTINFO, 1L);
-	curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, HANDSHAKE_MS);
-	code = curl_easy_perform(easy);
-	if (code == CURLE_OK && (is_own || !is_self_signed(easy)))
-		state = CERTIFICATE_SERVED;
-	else if (code == CURLE_OK || code == CURLE_PEER_FAILED_VERIFICATION)
-		state = CERTIFICATE_AWAITED;
-	curl_easy_cleanup(easy);
-	curl_slist_free_all(routes);
-	return state;
+	if (!visitor_get_certificate(fd, host, PROBE_SECONDS, &shown, NULL))
+		return CERTIFICATE_NO_ANSWER;
+	is_served = gnutls_x509_crt_check_hostname(shown.certificate, name) &&
+		    (is_own || !gnutls_x509_crt_check_issuer(shown.certificate, shown.certificate));
+	gnutls_x509_crt_deinit(shown.certificate);
+	return is_served ? CERTIFICATE_SERVED : CERTIFICATE_AWAITED;
 }
 
 /*

@@ -27,11 +27,13 @@ static json_object *expected_at(json_object *o, const char *address)
 static bool shows_another(json_object *o, const char *address)
 {
 	json_object *expected = expected_at(o, address);
-	AUTO_CLOSE int fd =
-		expected ? visitor_connect(address, get(o, "request"), CONNECT_SECONDS) : -1;
+	AUTO_CLOSE int fd = expected ? visitor_connect(address, get_int(get(o, "request"), "port"),
+					       CONNECT_SECONDS)
+				     : -1;
 	struct shown_certificate shown;
 
-	if (!visitor_get_certificate(fd, get_text(expected, "site", ""), &shown))
+	if (!visitor_get_certificate(
+		    fd, get_text(expected, "site", ""), HANDSHAKE_SECONDS, &shown, NULL))
 		return false;
 	gnutls_x509_crt_deinit(shown.certificate);
 	return !str_equal(shown.fingerprint, get_text(expected, "sha256", ""));

@@ -38,7 +38,8 @@ static void try_address(
 	const char *host, const char *address, json_object *request, struct findings *found)
 {
 	bool is_tried = str_equal(address, get_text(request, "address", ""));
-	AUTO_CLOSE int fd = is_tried ? -1 : visitor_connect(address, request, CONNECT_SECONDS);
+	AUTO_CLOSE int fd =
+		is_tried ? -1 : visitor_connect(address, get_int(request, "port"), CONNECT_SECONDS);
 
 	if (is_tried || fd >= 0)
 		findings_add(found, SEVERITY_OK, NULL, NULL, "%s resolves to %s", host, address);
@@ -59,7 +60,7 @@ static void try_front(const char *address, json_object *request, struct findings
 		       *text = NULL;
 	const struct trial_request visit = {
 		get_text(request, "url", ""), endpoint, .as_browser = true};
-	int fd = visitor_connect(address, request, FRONT_SECONDS);
+	int fd = visitor_connect(address, get_int(request, "port"), FRONT_SECONDS);
 
 	if (fd < 0)
 		return;
@@ -148,17 +149,18 @@ static void judge_certificate(
 static void check_certificate(json_object *request, const char *site, struct findings *found)
 {
 	AUTO_FREE char *host = visitor_host(site);
-	AUTO_CLOSE int fd =
-		visitor_connect(get_text(request, "address", ""), request, HANDSHAKE_SECONDS);
+	AUTO_CLOSE int fd = visitor_connect(
+		get_text(request, "address", ""), get_int(request, "port"), HANDSHAKE_SECONDS);
 	struct shown_certificate shown;
+	bool is_trusted = false;
 
 	found->check = "https";
-	if (!visitor_get_certificate(fd, site, &shown)) {
+	if (!visitor_get_certificate(fd, site, HANDSHAKE_SECONDS, &shown, &is_trusted)) {
 		findings_add(found, SEVERITY_NOTE, NULL, NULL,
 			"this host gets no certificate to verify");
 		return;
 	}
-	judge_certificate(shown.certificate, shown.is_trusted, host, found);
+	judge_certificate(shown.certificate, is_trusted, host, found);
 	gnutls_x509_crt_deinit(shown.certificate);
 }
 

@@ -5,7 +5,6 @@
 
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
-#include "tools/vipctl/answer.h"
 
 #define LOOK_UP_SECONDS 2
 
@@ -34,7 +33,7 @@ int visitor_look_up(const char *host, const struct addrinfo **ret)
 	return error;
 }
 
-int visitor_connect(const char *text, json_object *request, int seconds)
+int visitor_connect(const char *text, int64_t port, int seconds)
 {
 	const struct timeval patience = {seconds};
 	struct sockaddr_storage peer;
@@ -44,7 +43,7 @@ int visitor_connect(const char *text, json_object *request, int seconds)
 
 	if (ip_addr_parse(text, &address) < 0)
 		return -1;
-	length = sockaddr_make(&address, (uint16_t)get_int(request, "port"), &peer);
+	length = sockaddr_make(&address, (uint16_t)port, &peer);
 	fd = socket(address.family, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (fd >= 0 && (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) < 0 ||
 			       connect(fd, (struct sockaddr *)&peer, length) < 0)) {
@@ -56,7 +55,7 @@ int visitor_connect(const char *text, json_object *request, int seconds)
 
 static bool shake_hands(gnutls_session_t session, struct shown_certificate *ret)
 {
-	unsigned int n = 0, flaws = 0;
+	unsigned int n = 0;
 	const gnutls_datum_t *chain =
 		gnutls_handshake(session) == 0 ? gnutls_certificate_get_peers(session, &n) : NULL;
 	gnutls_x509_crt_t c;
@@ -67,17 +66,18 @@ static bool shake_hands(gnutls_session_t session, struct shown_certificate *ret)
 		return false;
 	}
 	ret->certificate = c;
-	ret->is_trusted = gnutls_certificate_verify_peers2(session, &flaws) == 0 && !flaws;
 	certificate_fingerprint(chain->data, chain->size, ret->fingerprint);
 	return true;
 }
 
-bool visitor_get_certificate(int fd, const char *site, struct shown_certificate *ret)
+bool visitor_get_certificate(
+	int fd, const char *site, int seconds, struct shown_certificate *ret, bool *ret_is_trusted)
 {
 	const char *authorities = getenv("SSL_CERT_FILE");
 	AUTO_FREE char *host = visitor_host(site);
 	gnutls_certificate_credentials_t trust;
 	gnutls_session_t session;
+	unsigned int flaws = 0;
 	bool is_shown;
 
 	if (fd < 0)
@@ -85,16 +85,18 @@ bool visitor_get_certificate(int fd, const char *site, struct shown_certificate 
 	if (gnutls_certificate_allocate_credentials(&trust) < 0 ||
 		gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NO_SIGNAL) < 0)
 		abort(); /* out of memory */
-	if (authorities)
+	if (ret_is_trusted && authorities)
 		gnutls_certificate_set_x509_trust_file(trust, authorities, GNUTLS_X509_FMT_PEM);
-	else
+	else if (ret_is_trusted)
 		gnutls_certificate_set_x509_system_trust(trust);
 	gnutls_set_default_priority(session);
 	gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, trust);
 	gnutls_server_name_set(session, GNUTLS_NAME_DNS, host, strlen(host));
-	gnutls_handshake_set_timeout(session, HANDSHAKE_SECONDS * 1000);
+	gnutls_handshake_set_timeout(session, (unsigned int)seconds * 1000);
 	gnutls_transport_set_int(session, fd);
 	is_shown = shake_hands(session, ret);
+	if (is_shown && ret_is_trusted)
+		*ret_is_trusted = gnutls_certificate_verify_peers2(session, &flaws) == 0 && !flaws;
 	gnutls_deinit(session);
 	gnutls_certificate_free_credentials(trust);
 	return is_shown;
