@@ -5,6 +5,7 @@
 #include <sodium.h>
 
 #include "agent/base/array.h"
+#include "agent/base/checksum.h"
 
 struct bucket {
 	size_t n;
@@ -130,8 +131,8 @@ unsigned int documents_bucket_of(const struct document_head *head)
 {
 	uint64_t h = head->node;
 
-	for (const char *c = head->key; head->node == DOCUMENT_OF_CLUSTER && *c; c++)
-		h = (h ^ (uint8_t)*c) * UINT64_C(0x100000001b3); /* FNV */
+	if (head->node == DOCUMENT_OF_CLUSTER)
+		h = checksum_add(h, head->key, strlen(head->key));
 	h *= UINT64_C(0x9e3779b97f4a7c15);
 	return (unsigned int)(h >> 56) % DOCUMENTS_BUCKETS;
 }

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <sys/param.h>
 
+#include "agent/base/checksum.h"
 #include "gossip/gossip.h"
 
 /* HAProxy counts as late if it is silent for this time, and as ended if it refuses connections for longer. A reload, or
@@ -254,11 +255,8 @@ static void rank_candidates(struct deciding *d)
  * spread over them. The hash is FNV-1a, followed by the finalizer of splitmix64. */
 static uint64_t tie_breaker(const char *pool, uint64_t node)
 {
-	uint64_t h = 0xcbf29ce484222325;
+	uint64_t h = checksum_add(CHECKSUM_START, pool, strlen(pool)) ^ node;
 
-	for (; *pool; pool++)
-		h = (h ^ (uint8_t)*pool) * 0x100000001b3;
-	h ^= node;
 	h = (h ^ h >> 30) * 0xbf58476d1ce4e5b9;
 	h = (h ^ h >> 27) * 0x94d049bb133111eb;
 	return h ^ h >> 31;

@@ -34,6 +34,7 @@
  */
 #include "agent/inspect/views/views.h"
 
+#include "agent/base/checksum.h"
 #include "agent/inspect/history/event_stream.h"
 #include "agent/inspect/views/page.h"
 #include "agent/inspect/put.h"
@@ -42,10 +43,8 @@
 /* FNV-1a: nobody gains by making two answers alike. */
 char *view_etag(const char *body)
 {
-	uint64_t h = 0xcbf29ce484222325;
+	uint64_t h = checksum_add(CHECKSUM_START, body, strlen(body));
 
-	for (; *body; body++)
-		h = (h ^ (uint8_t)*body) * 0x100000001b3;
 	return xasprintf("\"%016llx\"", (unsigned long long)h);
 }
 
