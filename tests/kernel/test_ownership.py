@@ -141,9 +141,12 @@ def test_service_made_behind_vipds_back_stays_foreign(cluster):
 
 def test_no_vip_leads_to_another_master(cluster):
     """A task wants to be behind the master's address, on nodes that have no link to that network (for vipd) and know
-    the master by a name only: `10.0.1` is one to vipd, and to a resolver the master's address."""
+    the master by a name only."""
     node = cluster.nodes[0]
-    by_name = {"masters": "http://10.0.1:5050", "allow_vips": "10.0.0.0/24", "publish": "no"}
+    hosts = cluster.dir / "master.hosts"
+    hosts.write_text("10.0.0.1 master.example\n")
+    mount = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts]
+    by_name = {"masters": "http://master.example:5050", "allow_vips": "10.0.0.0/24", "publish": "no", "under": mount}
     taken = "tcp 10.0.0.1:5050"
     cluster.deploy("/evil", {"VIP_0": "10.0.0.1:5050"}, say="not a Mesos master")
     cluster.deploy("/web", IP_VIP)
