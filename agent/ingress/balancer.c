@@ -239,7 +239,7 @@ static struct ip_addr adopt(struct balancer *b, const struct ip_addr *address)
 	return addresses_has(b->addresses, address) ? *address : (struct ip_addr){0};
 }
 
-/* What HAProxy has run until now. During a reload, those files are in the folder `old` (haproxy/haproxy.c). */
+/* What HAProxy has run until now. During a reload, those files are in the folder `old` (haproxy/master.h). */
 static void load_instances(struct balancer *b)
 {
 	AUTO_FREE char *old = xasprintf("%s/old", b->settings.folder);

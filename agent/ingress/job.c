@@ -8,8 +8,10 @@
 #include "agent/base/node.h"
 #include "agent/base/queue.h"
 #include "agent/ingress/acme/hosts.h"
+#include "agent/ingress/haproxy/binds.h"
 #include "agent/ingress/haproxy/faults.h"
 #include "agent/ingress/haproxy/folder.h"
+#include "agent/ingress/haproxy/master.h"
 #include "agent/ingress/haproxy/named_files.h"
 #include "agent/ingress/haproxy/naming.h"
 #include "agent/ingress/haproxy/own_certificates.h"
@@ -31,7 +33,7 @@ static void choose_port(const struct haproxy_settings *s, const struct pool *p, 
 		/* These ports are below the kernel's range of ephemeral ports. */
 		int candidate = 1025 + (int)((h + i) % 30000);
 
-		if (haproxy_can_have(s, address, candidate))
+		if (binds_can_have(s, address, candidate))
 			*port = candidate;
 	}
 }
@@ -53,7 +55,7 @@ static struct pool *parse(const struct haproxy_settings *s, const char *text, bo
 	struct pool *p = pool_parse(text, strlen(text), &error);
 
 	if (p && p->haproxy->stats->port)
-		p->haproxy->stats->is_off = haproxy_lacks_stats(s, p, in_force);
+		p->haproxy->stats->is_off = binds_lack_stats(s, p, in_force);
 	if (p)
 		choose_ports(s, p);
 	return p;
@@ -96,10 +98,10 @@ static char *check_next(const struct job *j, const struct instance *own, const s
 		pool_free(other);
 	}
 	for (size_t i = 0; i < j->n_ports && !error; i++)
-		error = haproxy_spare_server(&j->settings, p, j->ports[i]);
+		error = binds_spare_server(&j->settings, p, j->ports[i]);
 	if (!error && careful)
 		error = folder_check_pool(&j->settings, p);
-	return error ? error : haproxy_check_ports(&j->settings, p);
+	return error ? error : binds_check(&j->settings, p);
 }
 
 /* Returns why HAProxy could no longer start with a running pool, such as a missing file, or NULL. An error of HAProxy's
@@ -111,7 +113,7 @@ static char *check_in_force(const struct job *j, const struct pool *p)
 
 	if (error && naming_error_cites_pool(error, p->name))
 		return STEAL(error);
-	return haproxy_check_ports(&j->settings, p);
+	return binds_check(&j->settings, p);
 }
 
 /* Drops a pool with which HAProxy cannot or must not start any more. The pool then looks as if it had never started
@@ -275,8 +277,8 @@ static void prepare_certificates(struct job *j)
 {
 	if (!j->settings.certificates)
 		return;
-	j->settings.can_have_80 = haproxy_can_have(&j->settings, "0.0.0.0", 80);
-	j->settings.can_have_80_of_6 = haproxy_can_have(&j->settings, "::", 80);
+	j->settings.can_have_80 = binds_can_have(&j->settings, "0.0.0.0", 80);
+	j->settings.can_have_80_of_6 = binds_can_have(&j->settings, "::", 80);
 	j->write_error =
 		certificates_write(&j->settings, j->news.list, j->news.n, j->news.challenges);
 }
@@ -383,7 +385,7 @@ static void find_taken_ports(const struct job *j, const struct instance *i,
 
 		if (!f->port || !pool_addresses_clash(f->address, address) ||
 			pool_has_frontend_at(in_force->haproxy, f->port) ||
-			!haproxy_port_is_taken(address, f->port))
+			!binds_is_taken(address, f->port))
 			continue;
 		at->lacks_port = true;
 		at->lacks_primary_port |= leads_to_primary(j, next, f);
@@ -418,7 +420,7 @@ static void retry_after_reload(struct job *j)
 {
 	bool troubled = j->report.outcome == HAPROXY_ABSENT || j->report.outcome == HAPROXY_FAILED;
 
-	if (j->serves_address && troubled && haproxy_wait(&j->settings) && !j->report.runs)
+	if (j->serves_address && troubled && master_wait(&j->settings) && !j->report.runs)
 		apply(j, false);
 }
 
@@ -433,7 +435,7 @@ static bool awaits_reload(const struct job *j)
  * on. */
 static void change_haproxy(struct job *j)
 {
-	if (j->settings.hop == HOP_BOTH && !haproxy_needs_abstract_hop(&j->settings))
+	if (j->settings.hop == HOP_BOTH && !binds_need_abstract_hop(&j->settings))
 		j->settings.hop = HOP_FILE;
 	prepare_certificates(j);
 	apply(j, false);

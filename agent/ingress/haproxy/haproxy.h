@@ -72,22 +72,3 @@ struct haproxy_report haproxy_apply(
 
 /* Which applications have which backends of this pool; caller frees. */
 struct spares *haproxy_read_spares(const char *folder, const char *pool);
-
-/* Whether HAProxy answers, now or after a reload that somebody else has begun. Takes seconds if it does not. */
-bool haproxy_wait(const struct haproxy_settings *settings);
-
-/* Whether a process may run that sends its inner hops to the abstract socket, as one that 0.4.0 has configured does. After a reload
- * it still serves its open connections, and the next process has to listen there. */
-bool haproxy_needs_abstract_hop(const struct haproxy_settings *settings);
-
-/* Whether any program would answer at this address and port, if the node had the address. */
-bool haproxy_port_is_taken(const char *address, int port);
-/* Whether this port is free, or HAProxy has it. */
-bool haproxy_can_have(const struct haproxy_settings *settings, const char *address, int port);
-/* Returns whether the pool must run without its port for statistics, because another program has it. A version that is
- * `in_force` without the port stays so, or HAProxy would take the port while that program restarts. */
-bool haproxy_lacks_stats(const struct haproxy_settings *settings, const struct pool *pool, bool in_force);
-/* Which port of the pool somebody else has; NULL: none. Caller frees. */
-char *haproxy_check_ports(const struct haproxy_settings *settings, const struct pool *pool);
-/* An error if the pool would take the port of a server while that is stopped: it might not start again. Caller frees. */
-char *haproxy_spare_server(const struct haproxy_settings *settings, const struct pool *pool, int port);
