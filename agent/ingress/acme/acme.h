@@ -8,18 +8,11 @@
  * only they can open.
  */
 #include "agent/cluster/facts/facts.h"
+#include "agent/ingress/acme/acme_pool.h"
 #include "agent/ingress/acme/certificates.h"
 
 struct acme;
 
-/* A pool that runs on this node. */
-struct acme_pool {
-	char *name;
-	char *hosts; /* one a line: "HOST", or "HOST OWNER" if an application publishes it */
-	size_t n_nodes;
-	uint64_t *nodes; /* that run it, with this one, in an order that all agree on */
-	char *left_out;  /* acme.c notes the first host beyond its limits here */
-};
 void acme_pools_free(struct acme_pool *pools, size_t n);
 
 /* `folder` has the certificates that HAProxy uses. Calls `changed` when there is something for acme_take() or acme_error(). NULL: the configuration
