@@ -344,6 +344,7 @@ def test_earlier_ids_of_an_address_make_no_minority(overlay):
     wait_until(lambda: [m["status"] for m in a.get("/v1/nodes") if m["address"] == c.address] == ["down"] * 6,
                "all its ids are down", 30)
     wait_self(a, "well")
+    assert a.get("/v1/status")["cluster"]["nodes"] == 2, "the host counts once"
 
 
 @pytest.mark.overlay(nodes=2)

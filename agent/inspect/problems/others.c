@@ -177,7 +177,8 @@ struct others others_find(const struct daemon *d)
 
 		if (n->id == cluster_id(d->cluster) || !n->n_addresses ||
 			(n->for_good && n->status == GOSSIP_STATUS_DOWN) ||
-			cluster_is_replaced(d->cluster, n))
+			cluster_is_replaced(d->cluster, n) ||
+			(n->status != GOSSIP_STATUS_UP && !liveness_stands_for_host(l, n)))
 			continue;
 		state = others_state_of(d, n->id, &told, &why);
 		o.n_nodes++;
