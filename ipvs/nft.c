@@ -205,6 +205,12 @@ int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports
 	return commit(n, &w);
 }
 
+int nft_read_ports(struct nft *n, uint8_t family, struct nft_ports *ports)
+{
+	return batch_request(
+		&n->questions, nft_put_ports_request(n->buffer, family), nft_take_ports, ports);
+}
+
 static bool has_family(const struct nft_elements *e, uint8_t family)
 {
 	for (size_t i = 0; i < e->n_backends; i++)

@@ -31,6 +31,8 @@ int nft_add_backends(
 	struct nft *n, uint8_t family, bool replace, const struct service_key *list, size_t n_list);
 /* Writes NFT_TABLE_PORTS, which nft_write() leaves alone. */
 int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports);
+/* Adds the ports in that table to `ports->list`, which is from malloc(). Returns 0 or a negative errno. */
+int nft_read_ports(struct nft *n, uint8_t family, struct nft_ports *ports);
 int nft_remove(struct nft *n, uint8_t family);
 
 /* Replaces the tables NFT_TABLE_STOPPED, or removes them if `stopped` is NULL. Returns 0 or a negative errno. */

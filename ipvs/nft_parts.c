@@ -9,9 +9,11 @@
 #include <libnftnl/table.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <netinet/ip.h>
 #include <netinet/ip6.h>
 #include <netinet/tcp.h>
+#include <stdlib.h>
 #include <sys/utsname.h>
 
 #define SET "vips"
@@ -203,6 +205,59 @@ void nft_put_backends(struct nft_writer *w, bool replace, const struct service_k
 			add_element(w, s, key, key_size(w, true));
 	}
 	put_elements(w, true, s);
+}
+
+struct nlmsghdr *nft_put_ports_request(char *buffer, uint8_t family)
+{
+	struct nlmsghdr *h =
+		nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETSETELEM, family, NLM_F_DUMP, 0);
+
+	mnl_attr_put_strz(h, NFTA_SET_ELEM_LIST_TABLE, NFT_TABLE_PORTS);
+	mnl_attr_put_strz(h, NFTA_SET_ELEM_LIST_SET, BACKENDS);
+	return h;
+}
+
+struct port_search {
+	uint8_t family;
+	struct nft_ports *found;
+};
+
+/* Reads a key that nft_put_backends() has made, and skips any other. */
+static int take_port(struct nftnl_set_elem *e, void *userdata)
+{
+	const struct port_search *search = userdata;
+	const size_t at = ip_addr_len(search->family);
+	struct service_key port = {.address.family = search->family}, *list;
+	uint32_t size = 0;
+	const uint8_t *key = nftnl_set_elem_get(e, NFTNL_SET_ELEM_KEY, &size);
+
+	if (!key || size != key_size(&(struct nft_writer){.family = search->family}, true))
+		return 0;
+	memcpy(port.address.bytes, key, at);
+	port.protocol = key[at];
+	memcpy(&port.port, key + at + NFT_REG32_SIZE, sizeof(port.port));
+	port.port = ntohs(port.port);
+	list = reallocarray(search->found->list, search->found->n + 1, sizeof(*list));
+	if (!list)
+		return -ENOMEM;
+	list[search->found->n++] = port;
+	search->found->list = list;
+	return 0;
+}
+
+int nft_take_ports(void *ports, const struct nlmsghdr *message)
+{
+	const struct nfgenmsg *head = mnl_nlmsg_get_payload(message);
+	struct nftnl_set *s = nftnl_set_alloc();
+	int r = 0;
+
+	if (!s)
+		return -ENOMEM;
+	if (nftnl_set_elems_nlmsg_parse(message, s) == 0)
+		r = nftnl_set_elem_foreach(
+			s, take_port, &(struct port_search){head->nfgen_family, ports});
+	nftnl_set_free(s);
+	return r;
 }
 
 /* --- expressions ----------------------------------------------------------- */
