@@ -30,8 +30,10 @@ static bool would_empty(const struct choice *c, const struct vip_table *fresh)
 
 static struct vip_table *use(struct choice *c, struct vip_table *table, const struct polled *polled)
 {
-	if (!polled->use(polled->userdata, table))
+	if (!polled->use(polled->userdata, table)) {
+		c->master = 0;
 		return vip_table_free(table);
+	}
 	c->own = polled->own;
 	c->master = polled->master;
 	return table;

@@ -18,7 +18,7 @@ struct choice {
 	/* Held back; NULL: none. */
 	struct vip_table *held_polled, *held_published;
 	bool own;        /* `table` is what this node's own leading master said */
-	uint64_t master; /* which master said it, as in struct polled; 0: a publisher */
+	uint64_t master; /* whose last word it is, as in struct polled; 0: no master's */
 	bool anew;       /* the next document counts as news: the owners of addresses may change */
 };
 

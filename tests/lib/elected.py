@@ -162,7 +162,12 @@ class Elected(Masters):
     def wait_right(self):
         """Until all tables are right. Then it judges all that has happened so far."""
         nodes = [n for n in self.overlay.nodes if n.running and n not in self.cut]
-        wait_until(lambda: all(self.table(n) == self.tasks for n in nodes), "all tables are right", 60, 0.2)
+
+        def right():
+            wrong = {str(n): table for n in nodes if (table := self.table(n)) != self.tasks}
+            assert not wrong, f"the tasks are {self.tasks}, but {wrong}; after {self.diary}"
+            return True
+        wait_until(right, "all tables are right", 60, 0.2)
         late = list(self.late.values())
         assert [x for x in late if x.went_back] == [], self.diary
         for x in late:

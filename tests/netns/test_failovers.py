@@ -38,6 +38,23 @@ def test_the_true_leader_claims_again_without_an_event(c):
 
 
 @pytest.mark.long
+def test_a_leader_that_has_yielded_in_vain_keeps_its_masters_events(c):
+    """The former leader's vipd has claimed greater terms while it was cut off. It never publishes again."""
+    old = c.lose_leader("cut")
+    for _ in range(2):
+        c.stop_vipd(old, signal.SIGKILL)
+        c.start_vipd(old)
+        wait_until(lambda: c.mode(old) == "leading", "it claims")
+    new = c.nodes[1]
+    c.elect(new)
+    c.wait_modes(new, c.overlay.nodes[1:])
+    c.regain(old)
+    wait_until(lambda: c.mode(new) != "leading", "the true leader yields", interval=0.01)
+    c.change(start=1, end=1)
+    c.settle()
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("new_publisher", [True, False])
 def test_the_leader_hangs(c, new_publisher):
     new = c.nodes[1]

@@ -206,6 +206,10 @@ static void test_what_the_next_document_is_compared_with(void **state)
 	assert_ptr_equal(choice_known(&c), c.table);
 	happen(&c, 'q', false);
 	assert_int_equal(c.master, 0);
+	/* The master has said something newer, which was not used. */
+	happen(&c, 'p', false);
+	happen(&c, 'p', true);
+	assert_int_equal(c.master, 0);
 	choice_done(&c);
 }
 

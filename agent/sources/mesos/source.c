@@ -277,7 +277,10 @@ static bool use_polled(void *userdata, const struct vip_table *table)
 	if (feed_stats(m->feed)->from_own) {
 		if (!m->own_from)
 			m->own_from = m->serial + is_new;
-		return lead(m, is_new ? NULL : m->whole);
+		if (lead(m, is_new ? NULL : m->whole))
+			return true;
+		m->own_from = 0; /* the table in force may lack this news, and is not to be published */
+		return false;
 	}
 	m->own_from = 0;
 	if (publisher_mode(m->publisher) == PUBLISH_FOLLOWING)
@@ -335,7 +338,7 @@ static void on_table(void *userdata, struct vip_table *fresh)
 		confirm(m);
 }
 
-/* Called when the subscription's last table still holds. If the publisher's table has replaced that one, this node
+/* Called when the subscription's last table still holds. If this node has dropped that one for a publisher's, it
  * needs the whole state again before it can publish. */
 static void on_proved(void *userdata)
 {
