@@ -54,7 +54,9 @@ def test_a_failing_backend_leaves_and_returns(cluster):
              "deadlocks": "answered none of its last 5 requests"}
     backends, vips = start(cluster, dict.fromkeys(words, "answers"))
     client, other, begun = cluster.master, cluster.nodes[1], events(cluster.master)[-1]["seq"]
-    loads = [client.load(vip, connections=0, new=10, timeout=2) for vip, _ in vips.values()]
+    # A client that gives up its handshake within one step of IPVS' counters may go unnoticed (reach.h).
+    loads = [client.load(vip, connections=0, new=10, timeout=6 if way == "drops" else 2)
+             for way, (vip, _) in vips.items()]
     backends.change({four[0]: way for way, (_, four) in vips.items()})
     for way, (vip, four) in vips.items():
         cluster.wait_backends(f"tcp {vip}", set(four[1:]), [client] if way == "drops" else [client, other])

@@ -5,6 +5,9 @@
  * counts packets to it, and none back or only errors. Test handshakes (probe.h) confirm that, and show when the backend
  * is reachable again, so no client has to try. This is for TCP; udp_reach.h is for UDP.
  *
+ * IPVS updates its counters every 2 s. If a client gives up its handshake sooner, earlier answers in the same step can
+ * hide that. IPVS then counts the handshake as active for a minute and avoids the backend; the next client shows it.
+ *
  * While the overlay cannot tell which hosts are up, more backends get handshakes:
  * - All backends of a suspect's VIP. Otherwise a sticky client would move from one to the next, and wait at each.
  * - All backends of a VIP that has had clients here, if one may be on this side of a split. Counters take up to 5 s.
