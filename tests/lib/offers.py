@@ -382,11 +382,14 @@ class Survey:
         wait_until(lambda: not in_kernel(), "the task has ended", interval=0.01)
 
     def look_at_standby(self):
-        """Before HAProxy's checks are stuck in its accept queue."""
+        """Before HAProxy's checks are stuck in the accept queues. From then on the backends fail, and none rests."""
         # The primary rests too, for a moment, until it has taken the name.
-        wait_until(lambda: [b["address"] for b in self.backends(self.publisher, "primary") if b["resting"]]
-                   == [self.follower.address], "the standby rests")
-        for command in "backends 10.0.0.11", "vip primary.vip.internal":
+        for name in "primary", "options":
+            wait_until(lambda name=name: [b["address"] for b in self.backends(self.publisher, name) if b["resting"]]
+                       == [self.follower.address], f"a backend of {name} rests")
+        for path in "/v1/table", "/v1/table?fresh=1":
+            self.route(self.publisher, "GET", path)
+        for command in "vips", "backends", "backends 10.0.0.11", "vip primary.vip.internal", "vip options.vip.internal":
             self.vipctl(self.publisher, command)
 
     def look_at_drains(self):
