@@ -276,6 +276,19 @@ static int find_link(struct route_socket *s, struct route_link *ret)
 	return 0;
 }
 
+unsigned int route_link_index(const char *name)
+{
+	char buf[ROUTE_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
+	struct route_link link = {};
+	struct batch b;
+
+	if (strlen(name) >= IFNAMSIZ || batch_open(&b, NETLINK_ROUTE, 1) < 0)
+		return 0;
+	(void)batch_request(&b, link_message(buf, RTM_GETLINK, NLM_F_ACK, name), on_link, &link);
+	batch_done(&b);
+	return (unsigned int)link.index;
+}
+
 int route_link_read(struct route_socket *s, bool *ret)
 {
 	struct route_link link;

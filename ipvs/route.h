@@ -21,6 +21,10 @@ struct route_socket;
 int route_socket_open(const char *device, size_t batch, struct route_socket **ret);
 struct route_socket *route_socket_free(struct route_socket *s); /* takes NULL; returns NULL */
 
+/* Returns the index of any link, or 0. Use it for a link that may be absent: for each such name if_nametoindex() makes
+ * the kernel run modprobe twice. */
+unsigned int route_link_index(const char *name);
+
 /* *ret: the link exists and is up. 0, or -ENOTUNIQ: it exists and is not a dummy. */
 int route_link_read(struct route_socket *s, bool *ret);
 /* Creates the link or brings it up. 0, -ENOTUNIQ, -EOPNOTSUPP (no dummy driver), ... */

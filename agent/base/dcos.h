@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /* What vipd and vipctl know of dcos-net, which runs beside them on DC/OS (docs/start/migration.md). */
-#include <net/if.h>
 #include <stdbool.h>
+
+#include "ipvs/route.h"
 
 /* dcos-l4lb has the routes of its VIPs on this link. */
 #define DCOS_L4LB_LINK "minuteman"
@@ -25,5 +26,5 @@
 /* Returns whether this is a node of DC/OS. The links stay while dcos-net is stopped. */
 static inline bool dcos_is_here(void)
 {
-	return if_nametoindex(DCOS_DNS_LINK) || if_nametoindex(DCOS_L4LB_LINK);
+	return route_link_index(DCOS_DNS_LINK) || route_link_index(DCOS_L4LB_LINK);
 }

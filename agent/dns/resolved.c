@@ -8,7 +8,6 @@
 #include "agent/dns/resolved.h"
 
 #include <errno.h>
-#include <net/if.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <systemd/sd-bus.h>
@@ -275,7 +274,7 @@ static int on_pong(sd_bus_message *answer, void *userdata, sd_bus_error *unused)
 		timer_at(r->timer, now_ns() + SOON);
 		return 0;
 	}
-	r->link = (int)if_nametoindex(r->config->device);
+	r->link = (int)route_link_index(r->config->device);
 	r->server = listen->n ? listen->list[0] : (struct endpoint){0};
 	if (sd_bus_message_get_error(answer) || !r->link || (!listen->n && !r->applied)) {
 		bool is_slow = sd_bus_message_is_method_error(answer, SD_BUS_ERROR_NO_REPLY);

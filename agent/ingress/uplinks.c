@@ -9,6 +9,7 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/pool/report.h"
 #include "ipvs/gateway.h"
+#include "ipvs/route.h"
 
 /* The interval at which this host's addresses and routes are read again. */
 #define REFRESH (10 * NSEC_PER_SEC)
@@ -221,7 +222,7 @@ bool uplinks_has_lost_gateway(const struct uplinks *u, const struct ip_addr *add
 
 bool uplinks_lacks_carrier(const char *interface)
 {
-	struct uplink l = {.interface = (int)if_nametoindex(interface)};
+	struct uplink l = {.interface = (int)route_link_index(interface)};
 
 	return l.interface && read_carrier(&l) == 0;
 }

@@ -15,7 +15,7 @@ static void add_route(void *userdata, const struct fib_route *route)
 
 void dcos_routes_read(struct dcos_routes *r)
 {
-	int link = (int)if_nametoindex(DCOS_L4LB_LINK);
+	int link = (int)route_link_index(DCOS_L4LB_LINK);
 
 	dcos_routes_done(r);
 	if (!link)

@@ -9,6 +9,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -288,6 +289,26 @@ def router(cluster):
     """Node 1, whose forwarding the test may switch."""
     yield cluster.nodes[0]
     cluster.nodes[0].run(f"sysctl -qw {FORWARDING.format(1)} {FORWARDING.format(0)}")
+
+
+def test_a_running_vipd_asks_for_no_module(cluster):
+    """The kernel starts modprobe for each look-up of an absent link by ioctl(), and vipd's loop waits for that."""
+    node = start(cluster, close_public="absent0")
+    setting, log = pathlib.Path("/proc/sys/kernel/modprobe"), cluster.dir / "modprobe.log"
+    real, recorder = setting.read_text().strip(), cluster.dir / "modprobe"
+    recorder.write_text(f'#!/bin/sh\necho "$@" >>{log}\nexec {real} "$@"\n')
+    recorder.chmod(0o755)
+    setting.write_text(str(recorder))
+    try:
+        cluster.deploy("/more", {"VIP_0": "1.2.3.5:80"}, agents=[cluster.nodes[1].address])
+        cluster.wait_backends("tcp 1.2.3.5:80", cluster.backends("/more"), [node])
+        node.status()
+        time.sleep(1.5)  # an audit
+        with pytest.raises(OSError):
+            socket.if_nametoindex("control0")
+    finally:
+        setting.write_text(real)
+    assert {line.split()[-1].removeprefix("netdev-") for line in log.read_text().splitlines()} == {"control0"}
 
 
 def test_masquerading_follows_forwarding(router):

@@ -3,6 +3,7 @@
 #include "agent/base/arena.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/kernel/sysctl.h"
+#include "ipvs/route.h"
 
 static void find_flushed(const struct daemon *d, struct problems *to)
 {
@@ -132,7 +133,7 @@ static void find_namespaces(const struct daemon *d, struct problems *to)
 }
 
 /* Reports if the setting `close_public`, the interface that vipd's firewall rules should close, names the cluster's own
- * interface, or none that exists. if_nametoindex() also accepts an interface's alternative names, but firewall rules do
+ * interface, or none that exists. route_link_index() also accepts an interface's alternative names, but firewall rules do
  * not, so the name is converted back and compared. */
 static void find_wrong_public(const struct daemon *d, struct problems *to)
 {
@@ -145,7 +146,7 @@ static void find_wrong_public(const struct daemon *d, struct problems *to)
 		problem_add(to, NULL,
 			"close_public names %s, but the cluster uses that link, so it stays open",
 			link);
-	else if (!if_indextoname(if_nametoindex(link), name) || strcmp(name, link) != 0)
+	else if (!if_indextoname(route_link_index(link), name) || strcmp(name, link) != 0)
 		problem_add(to, NULL, "close_public names %s, but no link has that name", link);
 }
 
