@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The manual has small cells in tables and a limit of words, and each time in a guide agrees with times.md.
-Only the upgrade notes describe earlier releases.
+Earlier releases belong in the changelog.
 
     check_manual.py SOURCE_ROOT
 
@@ -30,12 +30,11 @@ OTHER_TIMES = {
 }
 OUTAGE_TITLE = "first five minutes"
 
-UPGRADES_PAGE = "docs/reference/upgrades.md"
-PAGES_OF_THE_PAST = {UPGRADES_PAGE, "docs/dev/releases.md"}
+PAGES_OF_THE_PAST = {"docs/dev/releases.md"}
 # No command repeats this comparison, so it says which release it measured.
 SECTIONS_OF_THE_PAST = {"docs/dev/benchmarks.md": "Beside dcos-l4lb"}
 OLDER_PROGRAM = r"\bolder\s+vip(?:d|ctl)\b"
-# Pages for contributors may have these words, because the tests run earlier releases.
+# Pages for contributors may have these words, because the tests read the data of earlier releases.
 EARLIER_RELEASE = r"\b(?:earlier|former|old|older|previous)\s+releases?\b"
 
 NUMBERS = {"half a": Fraction(1, 2), "half an": Fraction(1, 2), "a": 1, "an": 1, "one": 1, "two": 2, "three": 3,
@@ -120,7 +119,7 @@ def mentions_of_the_past(root):
         is_for_users = in_manual or page in man_pages or name == "docs/dev/failure-cases.md"
         for found in re.finditer(f"{releases}|{EARLIER_RELEASE}" if is_for_users else releases, text, re.I):
             words = " ".join(found[0].split())
-            yield f"{name}:{line_of(found)}: '{words}' is of the past, which belongs in {UPGRADES_PAGE}"
+            yield f"{name}:{line_of(found)}: '{words}' is of the past, which belongs in debian/changelog"
 
 
 def check(root):

@@ -15,7 +15,7 @@ test('wire', executable('test-wire', 'test_wire.c', dependencies: [dep_ipvs, dep
 # a sanitizer would find nothing there.
 test('docs', python, args: [files('check_docs.py'), vipd, vipctl, vipload, meson.project_source_root()], suite: ['golden', 'text'])
 
-# Its tables have small cells, its guides a limit of words, and only its upgrade notes describe earlier releases.
+# Its tables have small cells, its guides a limit of words, and it does not describe earlier releases.
 test('manual', python, args: [files('check_manual.py'), meson.project_source_root()], suite: ['golden', 'text'])
 
 # The README's figures are those of benchmarks.md.

@@ -24,7 +24,7 @@ def test_output_is_compared(shown, missing):
 def assert_manual(root, pages, problem):
     """check_manual.py reports this problem for these pages of docs/, or none if `problem` is empty."""
     others = {"README.md": "Manual", "../ARCHITECTURE.md": "Map", "reference/times.md": "",
-              "../debian/changelog": "vipd (0.10.0)\nvipd (0.9.0)\n", "../tests/releases/35ee725/offers.txt": ""}
+              "../debian/changelog": "vipd (0.10.0)\nvipd (0.9.0)\n", "../tests/releases/35ee725/shown.json": ""}
     for name, text in {**others, **pages}.items():
         (root / "docs" / name).parent.mkdir(parents=True, exist_ok=True)
         (root / "docs" / name).write_text(text)
@@ -56,10 +56,10 @@ def test_limits(tmp_path, page, text, problem):
     ("../agent/vipd.8", "Versions before 0.9.0", "agent/vipd.8:1: '0.9.0'"),
     ("dev/a.md", "The commit 35ee725", "'35ee725' is of the past"),
     ("dev/a.md", "The test builds an earlier release.", ""),
-    ("reference/upgrades.md", "0.9.0", ""),
+    ("dev/releases.md", "0.9.0", ""),
     ("dev/benchmarks.md", "## Beside dcos-l4lb\n0.9.0\n## Pools\n", ""),
     ("dev/benchmarks.md", "## Beside dcos-l4lb\n\n## Pools\n0.9.0", "benchmarks.md:4: '0.9.0'")], ids=range(10))
-def test_only_the_upgrade_notes_have_the_past(tmp_path, page, text, problem):
+def test_the_manual_has_no_past(tmp_path, page, text, problem):
     assert_manual(tmp_path, {page: text}, problem)
 
 
