@@ -29,7 +29,8 @@ REMOVED = [
     r"json \S+ (/v1/)?tasks \.(seen|with_vips|version|tasks_skipped|labels_rejected|source|publisher)\b",
     # These are missing only where vipd manages no rules or no namespaces, as on the nodes of the survey.
     r"json \S+ (/v1/)?status \.firewall\.(ok|checks|writes|repairs)\b",
-    r"json \S+ (/v1/)?status \.namespaces\.(registered|visits|audits|steps|repairs|removed|busy|busy_for|oldest_visit)\b"]
+    r"json \S+ (/v1/)?status \.namespaces\."
+    r"(registered|visits|audits|steps|repairs|removed|busy|busy_for|oldest_visit)\b"]
 
 
 def each(releases):
@@ -42,7 +43,8 @@ def recorded_settings(release):
 
 @pytest.mark.quick
 def test_nothing_is_gone(own_cluster):
-    promised = {line for line in (LAST / "offers.txt").read_text().splitlines() if not re.match("|".join(REMOVED), line)}
+    lines = (LAST / "offers.txt").read_text().splitlines()
+    promised = {line for line in lines if not re.match("|".join(REMOVED), line)}
     if gone := sorted(promised - offers.Survey(own_cluster).run()):
         pytest.fail("this build lacks what the last release had:\n" + "\n".join(gone), pytrace=False)
 
@@ -225,6 +227,39 @@ def test_records_of_primaries(cluster, release):
         assert offers.primaries(node) == said["primaries"]
         return True
     wait_until(agrees, "vipd has the record that the release had")
+
+
+@pytest.mark.parametrize("former", ["demoted", "replaced"])
+def test_a_failover_of_0_3(own_cluster, former):
+    """0.3.0 has no records of primaries; each server's node has stored its part. The first server has lost the name to
+    the second. Since then its check has either failed, or has passed again, for which 0.3.0 has barred it."""
+    cluster, (first, second), key = own_cluster, own_cluster.nodes, own_cluster.new_key()
+    passes = {node: cluster.dir / f"folder-{node.name}" / "primary" for node in cluster.nodes}
+    for node, name in (first, former), (second, "successor"):
+        options = offers.offer_from(node, passes[node].parent, offers.section("db", offers.SERVICES["primary"]))
+        if name != "demoted":
+            passes[node].touch()
+        offers.listen(node)
+        node.start_vipd(**restore(RECORDS / "8940ef5" / name, cluster), **options, kernel="none", masters=None,
+                        key_file=key, contacts=first.address, ipv6="no", offers_dir="")
+    cluster.wait_members(cluster.nodes)
+
+    def wait_holder(holder, barred):
+        def agrees():
+            for node in cluster.nodes:
+                record = offers.primaries(node)["db.vip.internal:80"]
+                assert record["holder"] == f"{holder.address}:{offers.PORT}"
+                assert (first.address in record["barred"]) == barred
+            return True
+        wait_until(lambda: all(map(offers.primaries, cluster.nodes)) and agrees(), f"{holder.name} has the name")
+    wait_holder(second, barred=former == "replaced")
+    passes[second].unlink()
+    passes[first].touch()
+    if former == "demoted":
+        wait_holder(first, barred=False)
+    else:
+        wait_until(lambda: not second.api("/v1/primaries")[0]["served"], "the barred server does not take over")
+        wait_holder(second, barred=True)
 
 
 @each(WITH_CRASH)
