@@ -279,8 +279,8 @@ static bool use_polled(void *userdata, const struct vip_table *table)
 			m->own_from = m->serial + is_new;
 		if (lead(m, is_new ? NULL : m->whole))
 			return true;
-		m->own_from =
-			0; /* the table in force may lack this news, and is not to be published */
+		/* The table in force may lack this news, so it is not to be published. */
+		m->own_from = 0;
 		return false;
 	}
 	m->own_from = 0;
