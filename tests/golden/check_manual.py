@@ -16,7 +16,7 @@ import re
 import sys
 from fractions import Fraction
 
-CELL_WORDS, GUIDE_WORDS, ARCHITECTURE_WORDS = 40, 28000, 4000
+CELL_WORDS, MANUAL_WORDS, ARCHITECTURE_WORDS = 40, 50000, 4000
 TIMES_PAGE = "docs/reference/times.md"
 # Phrases whose times are not vipd's: they belong to another program, or to an example.
 OTHER_TIMES = {
@@ -124,7 +124,6 @@ def mentions_of_the_past(root):
 
 def check(root):
     yield from mentions_of_the_past(root)
-    guide_words = 0
     rows = list(rows_of((root / TIMES_PAGE).read_text()))
     for page in sorted([*root.glob("*.md"), *root.glob("docs/**/*.md")]):
         name, text = str(page.relative_to(root)), page.read_text()
@@ -132,13 +131,14 @@ def check(root):
             continue
         found = list(long_cells(text))
         if name.startswith("docs/") and not name.startswith("docs/reference/"):
-            guide_words += len(text.split())
             prose = blank(r"(?ms)^ *```.*?^ *```|`[^`\n]*`", text)
             found += wrong_times(prose, rows)
             found += unlinked_times(prose, [OUTAGE_TITLE, *OTHER_TIMES.get(name, [])])
         yield from (f"{name}:{number}: {problem}" for number, problem in found)
     map_words = len((root / "ARCHITECTURE.md").read_text().split())
-    for what, words, limit in [("docs/ without reference/ and dev/", guide_words, GUIDE_WORDS),
+    installed = re.findall(r"^share/doc/vipd/(.*\.md)$", (root / "tests/golden/installed.txt").read_text(), re.M)
+    manual_words = sum(len((root / name).read_text().split()) for name in installed)
+    for what, words, limit in [("the installed manual", manual_words, MANUAL_WORDS),
                                ("ARCHITECTURE.md", map_words, ARCHITECTURE_WORDS)]:
         if not 0 < words <= limit:
             yield f"{what} has {words} words, and may have {limit}"

@@ -24,7 +24,9 @@ def test_output_is_compared(shown, missing):
 def assert_manual(root, pages, problem):
     """check_manual.py reports this problem for these pages of docs/, or none if `problem` is empty."""
     others = {"README.md": "Manual", "../ARCHITECTURE.md": "Map", "reference/times.md": "",
-              "../debian/changelog": "vipd (0.10.0)\nvipd (0.9.0)\n", "../tests/releases/35ee725/shown.json": ""}
+              "../debian/changelog": "vipd (0.10.0)\nvipd (0.9.0)\n", "../tests/releases/35ee725/shown.json": "",
+              "../tests/golden/installed.txt": "share/doc/vipd/docs/README.md\nshare/doc/vipd/docs/dev/b.md\n",
+              "dev/b.md": ""}
     for name, text in {**others, **pages}.items():
         (root / "docs" / name).parent.mkdir(parents=True, exist_ok=True)
         (root / "docs" / name).write_text(text)
@@ -43,7 +45,8 @@ def assert_manual(root, pages, problem):
     ("start/a.md", "This takes five minutes.", "'five minutes' needs a link"),
     ("start/one-machine.md", "This takes five minutes.", ""),
     ("start/a.md", "`up 15 s`\n```\nup 15 s\n```", ""),
-    ("start/a.md", "word " * 28000, "has 28001 words")], ids=range(11))
+    ("dev/a.md", "word " * 50000, ""),
+    ("dev/b.md", "word " * 50000, "has 50001 words")], ids=range(12))
 def test_limits(tmp_path, page, text, problem):
     assert_manual(tmp_path, {page: text}, problem)
 
