@@ -89,9 +89,28 @@ def check_leading_slashes(sites):
     assert sites.curl("https://h0.example.com//orders").status == 401
 
 
+def check_open_paths(sites):
+    """Most applications do not take /hook;a for a page below /hook, so it must not get past the guard of the rest."""
+    sites.expose("web:8080", "h0.example.com/same")
+    for method in BOTH:
+        for host in "h0", "h1":
+            for path in "/hook%2fa", "/hook;a", "/hook\\a", "/%68ook", "/hook%0a", "/hook;jsessionid=1/a":
+                assert sites.curl(f"https://{host}.example.com{path}", *method).status == 400, path
+        assert sites.seen("https://h0.example.com/hook;jsessionid=1?a=;b", *method)["target"] == "/hook?a=;b"
+        for host, path in [("h0", "/hook"), ("h0", "/Hook/a%2fb;jsessionid=1"), ("open", "/hook;jsessionid=1"),
+                           ("open", "/hook%2fa")]:
+            assert sites.seen(f"https://{host}.example.com{path}", *method)["target"] == path
+    assert sites.seen("https://h0.example.com/same;a", *ANN)["target"] == "/same;a"
+    sites.expose("web:8080", "wild.example.com/a.b/c")
+    sites.expose("web:8080", WILD, "--login=ann", input=PASSWORD)
+    assert [sites.curl(f"https://wild.example.com/a.b{rest}").status for rest in ("/c/d", ";x/c", "//c")] == [
+        200, 400, 400]
+
+
 def test_the_backend_gets_the_path_by_which_a_guarded_name_has_routed():
     with world.started() as sites:
         check_leading_slashes(sites)
+        check_open_paths(sites)
 
 
 def test_the_401_is_neither_a_fault_nor_the_backends_answer(sites):
