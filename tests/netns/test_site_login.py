@@ -211,6 +211,40 @@ def test_a_node_that_misses_a_new_guard_is_named(all_commands):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("absence", ["down", "never-seen"])
+def test_an_absent_node_fails_a_new_guard_only_while_it_serves(absence):
+    with Cluster(nodes=3) as cluster:
+        sites = world.Sites(cluster).start()
+        other = sites.add_public(cluster.nodes[2])
+        second = other.public
+        sites.run_app("web", 8080)
+        sites.expose("web:8080", SHOP)
+        if absence == "down":
+            second.run("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; };"
+                       "add rule ip t c iif lo accept; add rule ip t c tcp dport 443 accept;"
+                       "add rule ip t c tcp sport 8080 accept; add rule ip t c drop'")
+        else:
+            second.stop_vipd()
+            sites.private.restart_vipd(**sites._options(sites.private))
+        wait_until(lambda: [i["address"] for i in sites.private.api("/v1/pools")[0]["instances"]]
+                   == [sites.public.address], "only the first node is listed", 60)
+
+        said = sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD, status=1)
+        assert f"{second.address} may still serve version 1" in said and "Visitors log in" not in said
+        assert [sites.curl("/", at=n).status for n in (sites.public, second)] == [401, 200]
+        cluster.cut(second)
+        said = sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD)
+        assert f"vipctl forget {second.address}" in said and "Visitors log in" in said
+        if absence == "down":
+            sites.vipctl("forget", second.address)
+            wait_until(lambda: "warning" not in sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD),
+                       "the node is forgotten")
+        else:
+            cluster.mend(second)
+            assert f"{second.address} may still serve" in sites.vipctl("unexpose", SHOP, status=1)
+
+
+@pytest.mark.long
 def test_a_drained_node_fails_no_login():
     with Cluster(nodes=3) as cluster:
         sites = world.Sites(cluster).start()
