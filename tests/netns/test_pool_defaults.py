@@ -174,6 +174,25 @@ def test_unexpose_leaves_no_closed_site_to_a_label(sites):
     assert "A label still asks for" in sites.vipctl("unexpose", SHOP)
 
 
+@pytest.mark.long
+def test_unexpose_leaves_no_closed_site_to_a_stopped_service(sites):
+    sites.vipctl("pool", "create", "--labels")
+    for name in SHOP, "running.example.com", "opened.example.com":
+        sites.expose("web:8080", name, "--login=ann", input="secret")
+    sites.vipctl("unexpose", "running.example.com")
+    offer_name(sites, SHOP)
+    sites.vipctl("withdraw", "web:8080", f"--dir={sites.private.dir}/offers")
+    wait_until(lambda: not sites.private.api("/v1/pool/vip?q=web:8080")["backends"]
+               and not sites.private.api("/v1/pools")[0]["labelled"], "the service has gone")
+    said = sites.vipctl("unexpose", SHOP, status=1)
+    assert "web:8080 has no backend" in said and "--login=none" in said
+    sites.expose("web:8080", "opened.example.com", "--login=none", status=None)
+    sites.vipctl("unexpose", "opened.example.com")
+    offer_name(sites, SHOP)
+    wait_until(lambda: SHOP in (sites.folder / "maps/public.map").read_text(), "the label has arrived")
+    assert sites.curl("/").status == 401
+
+
 @pytest.mark.parametrize("others", [[], pytest.param(["other.example.com"], marks=pytest.mark.long)])
 def test_unexpose_names_a_node_that_serves_on(others):
     with Cluster(nodes=3) as cluster:

@@ -37,6 +37,8 @@ struct expose_plan {
 	/* This text says why the command is refused, or is NULL. A refused plan must not be
 	 * applied. */
 	char *refusal;
+	/* If this text is not NULL, the command is refused with it unless `old_vip` has a usable backend. */
+	char *refusal_if_stopped;
 	enum { PLAN_KEEP, PLAN_WRITE, PLAN_DELETE } step;
 	char *pool;
 	int64_t version; /* This is the pool's current version, or 0 for a new pool. */
