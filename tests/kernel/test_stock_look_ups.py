@@ -16,7 +16,7 @@ from firewalls import firewall
 from namespace import inside
 from nat_paths import RULES, box_on
 from paper import Backend, Paper
-from programs import Docker, Podman
+from programs import Docker, Nomad, Podman, job
 from releases import LAST_VIPD
 from tagged import running
 
@@ -179,6 +179,21 @@ def test_containers_that_ran_before_vipd(world, runtime):
         for network, server in servers.items():
             pid = engine.api(f"/containers/{network}/json")["State"]["Pid"]
             sees_both_kinds(types.SimpleNamespace(netns=f"/proc/{engine.holder.pid}/root/proc/{pid}/ns/net"), server)
+    assert not world.leaks()
+
+
+@pytest.mark.long
+def test_a_task_of_nomad_in_bridge_mode(world):
+    """A look-up to a loopback address never leaves the task's network, so the host cannot catch it."""
+    world.node.run("ip route del default")
+    with running(Nomad, world.node, bridge=True) as nomad:
+        nomad.wait_clients(1)
+        nomad.run_job(job("client", [], mode="bridge"))
+        [allocation] = nomad.wait(lambda: nomad.allocations("client"), "the task runs")
+        task = types.SimpleNamespace(netns=f"/proc/{nomad.holder.pid}/root/run/netns/{allocation['ID']}")
+        world.start()
+        sees_both_kinds(task, SERVER)
+        assert ask(task, "127.0.0.53", NAME) == "refused"
     assert not world.leaks()
 
 

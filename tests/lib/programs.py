@@ -243,7 +243,7 @@ class Nomad(Agent):
         self.wait(done, f"version {version} of {name} is deployed")
 
 
-def job(name, tags, count=1, say="one", starting=0, namespace="default", group="", service=""):
+def job(name, tags, count=1, say="one", starting=0, namespace="default", group="", service="", mode="host"):
     """A job of helloworld, which needs `starting` seconds to listen. `group` and `service` are more lines there."""
     command = f"sleep {starting}; exec {HELLOWORLD} -listen :$NOMAD_PORT_http -host $NOMAD_IP_http -say-string {say}"
     return f"""job "{name}" {{
@@ -252,6 +252,7 @@ def job(name, tags, count=1, say="one", starting=0, namespace="default", group="
     count = {count}
     {group}
     network {{
+      mode = "{mode}"
       port "http" {{}}
     }}
     service {{
