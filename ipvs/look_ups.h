@@ -18,6 +18,9 @@
  *
  * The rules do not follow the labels of a name. So they also take a name with the zone's bytes inside a label, which no
  * host name can have. vipd refuses it. Before Linux 5.16 they miss names of more than 245 characters.
+ *
+ * Each zone takes some 240 rules. While nobody has the queue, the kernel answers a container's first six look-ups, and
+ * then about one a second; the others time out. musl waits for its time-out even after a SERVFAIL.
  */
 #include "bridges.h"
 #include "model.h"

@@ -5,6 +5,8 @@
  *
  * A VIP is made local by a route, not by an address on the link: 10,000 addresses on one
  * device take seconds (quadratic), as many routes a few hundredths of one.
+ *
+ * The kernel caches a local route only if its interface is the loopback, so a VIP costs a little more than bare IPVS.
  */
 #include "kernel_ops.h"
 

@@ -8,6 +8,9 @@
  * Three rules hold on a host that is short of something. A late answer is an answer. vipd's own
  * shortage is no news about anybody else. vipd makes no shortage: it sizes what it has turned on.
  * But a vipd that cannot start its threads ends, and systemd tries again.
+ *
+ * vipd has a higher priority than servers, so on a host with only a few percent of a processor its own work can make
+ * them time out.
  */
 #include <stdbool.h>
 

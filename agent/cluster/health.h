@@ -12,6 +12,11 @@
  *
  * A round trip of more than 2.25 s counts as a silence. A host that loses 20 to 80 % of its packets
  * is declared down now and then.
+ *
+ * A host whose packets wait in a queue can be down once more: for seconds if its vipd has stood still, or for a round
+ * trip if UDP is blocked or the other nodes restart. Rarely, an isolated node declares a host down that runs without
+ * its vipd. A host without a running vipd that is alone on its side of a split has left after ten minutes, because
+ * nobody hears its kernel.
  */
 #include "agent/base/util.h"
 #include "ipvs/model.h"

@@ -6,6 +6,8 @@
  * which other hosts reach them. The members of a cluster find each other by it. Pure.
  *
  * Names are in DNS' form and in lower case.
+ *
+ * An instance that its scheduler is stopping is not listed.
  */
 #include "agent/dns/dns_srv.h"
 #include "agent/table/vip_table.h"

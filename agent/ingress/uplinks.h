@@ -4,6 +4,8 @@
  * Watches the uplinks, the interfaces by which visitors come to the addresses of pools: whether each has a carrier, and
  * whether its IPv4 default gateway answers ARP. pool/rules.h says what follows from that. A node also watches for pools that it
  * does not run, so that other nodes can compare their uplinks with its own.
+ *
+ * A node stops warning of a failed uplink once it has left the pool to other nodes.
  */
 #include <json-c/json.h>
 #include <systemd/sd-event.h>

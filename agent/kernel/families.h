@@ -8,6 +8,9 @@
  *
  * An unused VIP is no problem, because DNS hides its address and answers with the twin's. This
  * module is pure.
+ *
+ * If only this node cannot reach an IPv6 backend, the AAAA record stays for 3 s, because the answers may wait in a
+ * queue. When a silent host with the only backend answers again, the record can be missing for a moment.
  */
 #include "agent/base/node.h"
 #include "agent/readiness/judge.h"

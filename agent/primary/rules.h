@@ -29,6 +29,12 @@
  * - If the primary stops while a standby lags, no server gets reads until that standby has caught
  *   up with a primary.
  * - An operator's order may have no effect on a node that has missed the last move.
+ * - A holder that gives no answer keeps its clients until its host has left, if no other server can take over.
+ * - A holder with a position that restarts, and whose check cannot log in, gets no reads, not even as the last resort.
+ * - If a standby of PostgreSQL stops in the middle of its check, and the primary comes back with a new database within
+ *   10 s, the standby still counts as having the old one. The primary is then barred.
+ * - A primary that restarts after its host got another address is a new server, and needs an operator's order.
+ * - A node that boots after most of the hosts that it knew were forgotten refuses connections for all of PRIMARY_WAIT.
  */
 #include "agent/primary/record.h"
 #include "agent/readiness/judge.h"

@@ -26,6 +26,11 @@
  * No handshake can test a UDP port. So if a host crashes and answers again within HEALTH_PAUSE, UDP
  * flows to it do not move.
  *
+ * A backend that recovers while this node is cut off or stopped stays unhealthy here if its own vipd then stops. A UDP
+ * backend that starts or stops while its vipd is away keeps its state. If a host answers again and its vipd or its IPv6
+ * comes more than NEWS_WAIT later, its backends can get connections until a handshake is refused or that vipd reports.
+ * A node that has rejoined may for 3 s use a backend that stopped meanwhile.
+ *
  * The overlay is the gossip network by which nodes learn who is up. In its report, a node tells the others which of its
  * backends listen.
  */

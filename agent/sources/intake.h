@@ -3,6 +3,8 @@
 /*
  * The table in force. Opens the sources, has the builder make tables of them, and hands these on. Whoever makes the next
  * table has to know who owns which address, and whose addresses no VIP may have: that is kept here as well.
+ *
+ * For up to a second, a starting vipd may use a backend that was drained while this node was off.
  */
 #include "agent/sources/builder.h"
 #include "agent/sources/local/locals.h"

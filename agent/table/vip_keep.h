@@ -9,6 +9,8 @@
  *
  * An agent whose process is gone for longer than the master's ping time-out leaves the document, and its
  * tasks become unreachable ones. Their containers run on, and are back when the agent is.
+ *
+ * Without the overlay, only those backends of an unreachable agent stay that answer a TCP handshake.
  */
 #include "agent/table/vip_table.h"
 

@@ -10,6 +10,9 @@
  *
  * The list cannot name its files if `ingress_dir` has a blank or a square bracket. HAProxy then
  * chooses by itself.
+ *
+ * While a name waits for its first ordered certificate, another site's file with that exact name serves it; the ordered
+ * one then costs a reload.
  */
 #include <json-c/json.h>
 

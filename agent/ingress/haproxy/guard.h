@@ -20,6 +20,7 @@
  *   suddenly gather there.
  * - If all fast servers die at once, a request can fail before HAProxy tries the slow one.
  * - A lowered weight stays while vipd is stopped.
+ * - If two servers stop at the same moment, a few GETs can use up their three tries on them.
  */
 #include <stdbool.h>
 #include <stddef.h>

@@ -10,6 +10,9 @@
  *
  * The files of a node that does not run the pool are not known. So the address does not return to
  * it for a certificate.
+ *
+ * The address also stays if the holder's copy expires, or if the holder's vipd restarts before the node with the file
+ * is back.
  */
 #include <json-c/json.h>
 #include <stdbool.h>

@@ -9,6 +9,8 @@
  * meanwhile has no end. An event that concerns more than 20 VIPs counts all, but names only the
  * first 20.
  *
+ * If all VIPs of a large table change at once, their events follow the problem's by a second for each 2,000 backends.
+ *
  * A VIP's standing says whether it works on this node, and if not, why.
  */
 #include "agent/inspect/problems/problems.h"

@@ -6,6 +6,8 @@
  * A client that is still connecting is not reset: it repeats its SYN, which goes to another backend. For a client in a
  * container, only connection tracking tells that. The listing misses a half-closed connection if its destination is removed at
  * once and has no other connection from this node.
+ *
+ * With `masquerade = no` and tens of thousands of connections, it also misses some that come from containers.
  */
 #include "agent/kernel/cut/doomed.h"
 

@@ -10,6 +10,8 @@
  * NODE is the id of the node, or 0 if the overlay knows none at the address AGENT. LINE is the drain, in the format of
  * maintenance.h.
  *
+ * A drain that the node has taken over can be ended only while its vipd runs.
+ *
  * A drained node or backend gets no new connections. A document is a value with a key, which gossip copies to all
  * nodes.
  */

@@ -3,6 +3,8 @@
 /*
  * Picks the outliers among equal backends: those that fail in a way in which another one does not. Otherwise the clients or the
  * protocol are the likelier cause. At most half are outliers, so that the rest can bear the load. Pure.
+ *
+ * In a pool with `sticky`, an ejected backend still gets the requests whose cookie names it.
  */
 #include "agent/readiness/evidence.h"
 

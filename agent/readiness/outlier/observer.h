@@ -12,6 +12,8 @@
  *
  * The state file `queues` has the accept queues that stand still, so that a restart of vipd sends no client back to a program
  * that hangs. A line is "BOOT ADDRESS PORT TASK LENGTH SINCE SEEN", with monotonic times in ns.
+ *
+ * A restart forgets all other failures, so such a backend gets clients until vipd notices them again.
  */
 #include "agent/readiness/outlier/clients.h"
 #include "agent/readiness/ports/listeners.h"

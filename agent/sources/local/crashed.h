@@ -6,6 +6,9 @@
  *
  * Only an event tells a stop from a crash, and Docker keeps its last 256 events. If vipd was stopped during `docker stop`
  * and that event is gone, a status such as 137 counts as a crash. So does a restart of Docker that kills a container.
+ *
+ * Podman 4.3 often logs no event for a stop. A program that answers `podman stop` with an error can then count as
+ * crashed.
  */
 #include "agent/sources/local/tags.h"
 

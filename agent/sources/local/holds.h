@@ -8,6 +8,10 @@
  * So an instance whose check runs out of time right after a pause is only weak until the agent's
  * next run, also if it hangs. Docker sends no event when an unhealthy container's check stops
  * timing out and says no, so that container stays the last resort for up to 30 s.
+ *
+ * Docker needs no hold after a pause, because it waits for several failures in a row, unless `retries` is 1. If the
+ * checks of only some instances run out of time, the others or a backup get all new connections; a longer time-out in
+ * the check avoids that.
  */
 #include "agent/sources/local/tags.h"
 

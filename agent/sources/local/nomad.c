@@ -7,6 +7,8 @@
  * Nomad reports a check under the service's name without filling in the task's variables. vipd fills in
  * ${NOMAD_TASK_NAME}, and lets any other variable stand for any text. A check without a result of its own takes the
  * results of the checks with the same name.
+ *
+ * With more allocations than vipd can watch by blocking queries, a changed tag can take 2 s to be noticed.
  */
 #include <fnmatch.h>
 #include <inttypes.h>

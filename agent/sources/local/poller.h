@@ -3,6 +3,8 @@
 /*
  * Asks a program on this node the questions of its driver, again and again, and keeps the last good answer to each. A
  * failure never replaces an answer, so a program that is away removes nothing. It sends no other method than GET.
+ *
+ * A request that is under way at a reload goes on with the old token and certificates.
  */
 #include <systemd/sd-event.h>
 

@@ -15,6 +15,8 @@
  * answered for 30 s. Marathon kills an application's only old task before vipd has read that the
  * new one is ready, so connections are refused for the time of one reading.
  *
+ * A check of Marathon or Mesos that runs out of time counts as a failure, also for a VIP's last task.
+ *
  * A task is one running copy of an application. The last table is vipd's previous list of all VIPs and backends.
  */
 #include "agent/sources/mesos/json.h"

@@ -3,6 +3,9 @@
 /*
  * The token of a DC/OS service account, and when to log in for a new one: after half of its time, when a server refuses
  * it, and when the account's file changes. While logins fail, the old token is used. request.c does the HTTP.
+ *
+ * A login that is under way at a reload goes on with the old account. A secret that DC/OS has made for a service
+ * account has the format of the account's file.
  */
 #include "agent/base/util.h"
 #include "agent/sources/mesos/service_account.h"

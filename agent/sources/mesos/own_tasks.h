@@ -13,6 +13,8 @@
  *
  * That file lacks a task that started while no vipd ran. After a reboot without the agent, a port
  * of such a task that vipd cannot see counts as open.
+ *
+ * While the vipd beside a task is stopped or restarts, the master's result counts, even if it is old.
  */
 #include "agent/readiness/checker.h"
 

@@ -18,6 +18,11 @@
  * like a full server, and bursts more than 10 s apart do not. It cannot count them with Patroni,
  * with Redis before 6.2, or without the right to read pg_stat_activity. Without pg_read_all_stats,
  * parallel workers count as clients.
+ *
+ * `vipctl status` reports a full server only if one of its services has `primary`. If PostgreSQL translates its errors,
+ * or the check asks another port than clients use, a refusal is only `primary-unclear`: psql shows no error code, and a
+ * pooler may still serve new clients. With 100,000 locks, the look at pg_locks takes about 5 % of a core. A server's
+ * log of all queries shows the session's questions, too.
  */
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/evidence.h"
