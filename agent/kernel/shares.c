@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/kernel/shares.h"
 
+#include <math.h>
 #include <sys/param.h>
 
 #include "agent/base/array.h"
@@ -38,6 +39,7 @@ struct account {
 	double got; /* The new connections between the last two readings. */
 	/* The change in active plus inactive connections between the last two readings. */
 	double growth;
+	uint32_t n_lasting; /* At least this many connections have been open at each reading. */
 };
 
 void shares_done(struct shares *s)
@@ -83,6 +85,7 @@ static void renew_accounts(struct shares *s, const struct service *svc, const do
 		a.share = parts[i] / sum;
 		if (now)
 			a.counted = *now;
+		a.n_lasting = old ? MIN(old->n_lasting, a.counted.n_active) : a.counted.n_active;
 		if (old && old->counted.port) {
 			a.got = MAX(0, (double)a.counted.total.connections -
 					       (double)old->counted.total.connections);
@@ -142,15 +145,35 @@ static void settle_accounts(struct shares *s, nsec_t at)
 	s->measured |= got > 0;
 }
 
+/* Lasting connections may be idle, or a new one may replace each that ends. A destination with fewer than its share of
+ * them shows which is true: it gets too many new connections if idle ones count as busy, and too few in the other case.
+ * A debt within one step of IPVS' totals shows nothing. */
+static void judge_lasting(struct shares *s)
+{
+	double n_lasting = 0;
+
+	for (size_t i = 0; i < s->n; i++)
+		n_lasting += s->accounts[i].n_lasting;
+	for (const struct account *a = s->accounts; a < s->accounts + s->n; a++)
+		if (a->n_lasting < a->share * n_lasting &&
+			fabs(a->debt) > SUMS_S * a->share * s->rate + DEBT_FEW)
+			s->has_idle = a->debt < 0;
+}
+
+static uint32_t count_idle(const struct shares *s, const struct account *a)
+{
+	return s->has_idle ? a->n_lasting : 0;
+}
+
 /*
  * Returns the load that IPVS should count for this destination at the next reading, in units of inactive connections.
- * The destination is assumed to have its share of the service's `n_active` open connections, because the scheduler
- * evens these out. Half a connection is subtracted: otherwise, on a quiet VIP, any small fraction would give the next
- * connection to the destination with the fewest.
+ * The destination is assumed to have its own idle connections, and its share of the service's `n_busy` other open ones,
+ * because the scheduler evens these out. Half a connection is subtracted: otherwise, on a quiet VIP, any small fraction
+ * would give the next connection to the destination with the fewest.
  */
-static double target_of(const struct shares *s, const struct account *a, double n_active)
+static double target_of(const struct shares *s, const struct account *a, double n_busy)
 {
-	uint64_t active = (uint64_t)(a->share * n_active);
+	uint64_t active = count_idle(s, a) + (uint64_t)(a->share * n_busy);
 
 	return a->counted.n_inactive + (double)(WLC_OPEN_COST * active) +
 	       a->share * MAX(1, s->expected) + REPAID * a->debt - 0.5;
@@ -161,9 +184,9 @@ static double target_of(const struct shares *s, const struct account *a, double 
  * (`is_strict`), it is capped at STRICT_FACTOR times the destination's share of `sum`, the total of all targets.
  */
 static double limited_target(
-	const struct shares *s, const struct account *a, double n_active, double sum)
+	const struct shares *s, const struct account *a, double n_busy, double sum)
 {
-	double target = target_of(s, a, n_active);
+	double target = target_of(s, a, n_busy);
 
 	return s->is_strict ? MIN(target, STRICT_FACTOR * a->share * sum) : target;
 }
@@ -171,27 +194,28 @@ static double limited_target(
 void shares_weigh(
 	struct shares *s, struct service *svc, const double *parts, const struct counted *reading)
 {
-	double n_active = 0, sum = 0, greatest = 0;
+	double n_busy = 0, sum = 0, greatest = 0;
 
 	if (!shares_are_counted(reading, &svc->key))
 		return;
 	renew_accounts(s, svc, parts, traffic_table_find(reading->table, &svc->key));
 	if (reading->at != s->read_at)
 		settle_accounts(s, reading->at);
+	judge_lasting(s);
 	for (size_t i = 0; i < s->n; i++)
-		n_active += s->accounts[i].counted.n_active;
+		n_busy += s->accounts[i].counted.n_active - count_idle(s, &s->accounts[i]);
 	for (size_t i = 0; i < s->n; i++)
-		sum += target_of(s, &s->accounts[i], n_active);
+		sum += target_of(s, &s->accounts[i], n_busy);
 	for (size_t i = 0; i < s->n; i++)
-		greatest = MAX(greatest, limited_target(s, &s->accounts[i], n_active, sum));
+		greatest = MAX(greatest, limited_target(s, &s->accounts[i], n_busy, sum));
 	for (size_t i = 0, k = 0; i < svc->n_destinations && greatest > 0; i++) {
 		double weight;
 
 		if (parts[i] <= 0)
 			continue;
-		weight = SHARES_FULL * limited_target(s, &s->accounts[k++], n_active, sum) /
-				 greatest +
-			 0.5;
+		weight =
+			SHARES_FULL * limited_target(s, &s->accounts[k++], n_busy, sum) / greatest +
+			0.5;
 		svc->destinations[i].weight = (uint32_t)MAX(1, weight);
 	}
 }

@@ -29,6 +29,7 @@ struct shares {
 	/* The caller sets this after an operator has changed a weight. A destination with over four times its share of the
 	 * counted connections then gets no new ones. It would get one whenever the others are busy, which spoils a rollback. */
 	bool is_strict;
+	bool has_idle; /* The connections that have stayed open seem to be idle. */
 	size_t n;
 	/* Each destination with a weight has an account of its connections. The list is sorted. */
 	struct account *accounts;

@@ -25,6 +25,7 @@ static const struct service_key key = {
 struct backend {
 	nsec_t *made;
 	size_t n, n_ended, n_forgotten, n_summed;
+	size_t n_idle; /* These connections never end, and are not in `made`. */
 };
 
 struct world {
@@ -72,8 +73,8 @@ static void read_counters(struct world *w)
 	for (size_t i = 0; i < N; i++) {
 		struct backend *b = &w->backends[i];
 		const struct destination_traffic d = {address_of(i), 80,
-			(uint32_t)(b->n - b->n_ended), (uint32_t)(b->n_ended - b->n_forgotten),
-			{.connections = b->n_summed}};
+			(uint32_t)(b->n_idle + b->n - b->n_ended),
+			(uint32_t)(b->n_ended - b->n_forgotten), {.connections = b->n_summed}};
 
 		assert_int_equal(service_traffic_append(t, &d), 0);
 	}
@@ -87,7 +88,7 @@ static void connect_once(struct world *w)
 
 	for (size_t i = 0; i < N; i++) {
 		const struct backend *b = &w->backends[i];
-		uint64_t cost = 256 * (b->n - b->n_ended) + b->n_ended - b->n_forgotten;
+		uint64_t cost = 256 * (b->n_idle + b->n - b->n_ended) + b->n_ended - b->n_forgotten;
 
 		if (d[i].weight && (best == N || cost * d[best].weight < least * d[i].weight)) {
 			best = i;
@@ -196,6 +197,18 @@ static void join_late(struct world *w)
 	join(w, 150);
 }
 
+/* It takes a few connections to see that the open ones are idle, and the newcomer then gets as many less. After the slow
+ * start and its two minutes, IPVS prefers it, because it has fewer open connections. */
+static void join_beside_idle_connections(struct world *w)
+{
+	for (size_t i = 0; i < N - 1; i++)
+		w->backends[i].n_idle = 3;
+	run(w, "1110", 150);
+	expect(w, 10, N - 1, 20, 200);
+	for (int i = 0; i < 3; i++)
+		expect(w, 39, 0, 60, 125);
+}
+
 static void come_back(struct world *w)
 {
 	run(w, "1111", 100);
@@ -218,14 +231,15 @@ static void test_story(void **state)
 
 int main(void)
 {
-	static void (*stories[])(struct world *) = {
-		arrive_together, join_early, join_late, come_back, restart_in_between};
+	static void (*stories[])(struct world *) = {arrive_together, join_early, join_late,
+		come_back, restart_in_between, join_beside_idle_connections};
 	const struct CMUnitTest tests[] = {
 		{"backends that arrive together", test_story, .initial_state = &stories[0]},
 		{"a newcomer to a young VIP", test_story, .initial_state = &stories[1]},
 		{"a newcomer to an old VIP", test_story, .initial_state = &stories[2]},
 		{"a backend that returns", test_story, .initial_state = &stories[3]},
 		{"a restart of vipd", test_story, .initial_state = &stories[4]},
+		{"a newcomer beside idle connections", test_story, .initial_state = &stories[5]},
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
