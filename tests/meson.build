@@ -20,4 +20,4 @@ subdir('sim')
 subdir('bench')
 
 # The programs that the scenarios of tests/netns/ run.
-alias_target('scenarios', vipd, vipctl, vipload, helloworld, facts_node, crowd_vipd, watch_listeners, apply_pools, run_check, diskshim, clockshim, threadshim, reloadshim)
+alias_target('scenarios', vipd, vipctl, vipload, helloworld, queue_load, facts_node, crowd_vipd, watch_listeners, apply_pools, run_check, diskshim, clockshim, threadshim, reloadshim)
