@@ -47,11 +47,12 @@ def test_equals_get_equal_shares(cluster, rates, slow_start, seconds):
             assert 0 < 0.75 * sum(got) / 4 <= min(got) and max(got) <= 1.25 * sum(got) / 4
 
 
-def start_backends(node, ms, later_ms, workers):
+def start_backends(node, ms, later_ms, workers, statuses=(200, 200, 200)):
     """Returns three backends, and the options for a vipd that offers them as 1.2.3.4:80."""
     backends = []
-    for port, later in enumerate(later_ms, 8000):
-        backends.append(node.spawn(f"backend-{port}", [QUEUE_LOAD, "serve", f":{port}", port, ms, workers, 200, later]))
+    for port, (later, status) in enumerate(zip(later_ms, statuses), 8000):
+        command = [QUEUE_LOAD, "serve", f":{port}", port, ms, workers, status, later]
+        backends.append(node.spawn(f"backend-{port}", command))
         (node.dir / f"{port}.conf").write_text(f"[b{port}]\nvip = 1.2.3.4:80\nport = {port}\n")
     time.sleep(1)
     return backends, dict(masters=None, services_dir=node.dir, offers_dir="", slow_start="10s")
@@ -102,6 +103,19 @@ def test_a_healthy_backend_keeps_its_share_beside_two_that_answer_at_once(own_cl
     """Plain weights give it about a quarter. If it counted as slow, it would get 1 to 3 %."""
     node = own_cluster.master
     backends, options = start_backends(node, 200, (0, 0, 200), 100)
+    node.start_vipd(**options)
+    load = start_load(node, 15, backends)
+    time.sleep(90)
+    answered_by = [line.split()[2] for line in load.output().splitlines()[-601:-1]]
+    assert answered_by.count("8002") > 0.15 * len(answered_by)
+
+
+@pytest.mark.long
+def test_a_backend_that_recovers_is_not_held_back_beside_error_pages(own_cluster):
+    """The last backend has been as quick as the failing ones. Only the size of its answers shows that it works."""
+    node = own_cluster.master
+    error = "500 " + "x" * 70
+    backends, options = start_backends(node, 0, (0, 0, 200), 100, (error, error, 200))
     node.start_vipd(**options)
     load = start_load(node, 15, backends)
     time.sleep(90)

@@ -13,6 +13,7 @@ enum promise {
 	PROMISE_A_BIT_FASTER, /* p99 falls by 15 %. */
 	PROMISE_FASTER,       /* p99 falls by a third. */
 	PROMISE_AS_CENTRAL, /* p99 is at most one and a half times that of the central balancer. */
+	PROMISE_NEAR_CENTRAL, /* The same with one and three quarters. */
 	PROMISE_NO_FLOOD, /* The last backend never gets twice its share, and the weights end plain. */
 	PROMISE_NO_SURPLUS, /* The last backend never gets more than its share in a window. */
 	PROMISE_EVEN_POOL,  /* The last backend gets two thirds of its share of the pool. */
@@ -24,6 +25,7 @@ struct trial {
 	const char *name;
 	enum promise promise;
 	struct situation situation;
+	bool is_noisy; /* One play can break the promise by chance. */
 };
 
 extern const struct trial chosen_trials[];
@@ -38,14 +40,18 @@ enum kind {
 	KIND_SMALL, /* It has fewer workers, and a weight to match. */
 	KIND_NEW,
 	/* From here on some backends answer errors at once, and usually most of them do. */
-	KIND_FAILING,  /* They begin at CHANGE. */
-	KIND_BROKEN,   /* They have always failed. */
-	KIND_DEPLOYED, /* They are new, and replace healthy ones. */
+	KIND_FAILING, /* They begin at CHANGE. */
+	KIND_BROKEN,  /* They have always failed. */
+	/* They are new, and replace healthy ones. The worst cases have a connection pool that opens during the slow start,
+	 * and so mostly at the old backends (ramp.h). Requests on pooled connections are not counted. */
+	KIND_DEPLOYED,
 	KIND_RETRIES, /* They begin at CHANGE, and the clients then send two to four times as much. */
-	KIND_RESTART,  /* Each vipd restarts while they fail. */
-	KIND_OUTAGE,   /* All begin to fail, and the others recover after 150 s. */
-	KIND_CASCADE,  /* All turn four to eight times slower, and these fail 30 s later. */
-	KIND_REPLACED, /* All have always failed, and healthy ones replace the others. */
+	KIND_RESTART, /* Each vipd restarts while they fail. */
+	KIND_OUTAGE,  /* All begin to fail, and the others recover after 150 s. */
+	KIND_CASCADE, /* All turn four to eight times slower, and these fail 30 s later. */
+	/* All have always failed, and healthy ones replace the others. Plain weights serve more, because they flood each new
+	 * backend. Slow start is there to prevent that, and gains as much in KIND_DEPLOYED. */
+	KIND_REPLACED,
 	KIND_REPAIRED, /* All have always failed, and the others recover. */
 	_KIND_N
 };
