@@ -4,6 +4,9 @@ tests/package has the real systemd."""
 import json
 import os
 import signal
+import socket
+import struct
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cluster import wait_until
@@ -119,6 +122,33 @@ def test_a_unit_withdraws_because_of_a_crash(overlay):
     wait_crashed(node, "web:8080")
     assert "removes the offer of unit offer.service" in host.vipctl("withdraw", "web:8080")
     wait_gone(client, "web:8080")
+
+
+@pytest.mark.overlay(nodes=1)
+@pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT, signal.SIGQUIT], ids=lambda stop: stop.name)
+def test_a_unit_is_stopped_during_its_offer(overlay, stop):
+    """systemd sends the unit's KillSignal to vipctl, and skips ExecStop. The test has vipd's socket, where vipctl waits."""
+    [node] = overlay.nodes
+    host, systemd = Host(node), Systemd(node)
+
+    def offer_and_stop():
+        with socket.socket(socket.AF_UNIX) as server, ThreadPoolExecutor() as pool:
+            server.bind(str(node.socket))
+            server.listen()
+            server.settimeout(60)
+            offer = pool.submit(host.vipctl, "offer", "web:8080", unit="offer.service", PATH=systemd.path, status=None)
+            with server.accept()[0] as client:
+                assert host.files()
+                os.kill(struct.unpack("3i", client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0], stop)
+                os.unlink(node.socket)
+            offer.result()
+        return [(node.dir / file).read_text() for file in host.files()]
+    (systemd.dir / "bound").write_text("app.service\n")
+    systemd.set("app.service", "success")
+    assert not offer_and_stop()
+    systemd.set("app.service", "core-dump")
+    [text] = offer_and_stop()
+    assert "# crashed: app.service" in text
 
 
 def serve(docker, name, vip="web:80"):

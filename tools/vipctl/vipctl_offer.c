@@ -8,6 +8,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fnmatch.h>
+#include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -412,6 +413,49 @@ static int offer(const struct options *o, const struct service_options *s, const
 	return 0;
 }
 
+/* If the unit stops because of a crash, this marks its offer instead of withdrawing it, and returns true. */
+static bool keep_crashed(const struct service_options *s, const char *path, const char *unit)
+{
+	AUTO_FREE char *text = is_meant(s, path) ? file_content(path) : NULL, *marked = NULL;
+	AUTO_FREE char *crashed = text ? offer_find_crash(unit) : NULL;
+
+	if (!crashed)
+		return false;
+	marked = xasprintf("%s" UNIT_OFFER_CRASHED "%s\n", text, crashed);
+	if (tell(path, offer_file_write(path, marked, false)))
+		return false;
+	fprintf(stderr,
+		"vipctl: %s has crashed, so %s is down unless it has another instance; to remove it, "
+		"run: vipctl withdraw %s --port=%u\n",
+		crashed, s->vip, s->vip, port_of(path));
+	return true;
+}
+
+/* If a unit is stopped while it still starts, systemd sends its KillSignal to this command, and skips ExecStop. So the
+ * signal is held back until offer() is done, and then does what `withdraw` would have done. */
+static int offer_unless_stopped(const struct options *o, const struct service_options *s,
+	const char *name, const char *section)
+{
+	AUTO_FREE char *unit = offer_unit(), *path = path_of(s, name, unit);
+	sigset_t stops;
+	int status;
+
+	sigemptyset(&stops);
+	if (unit) {
+		sigaddset(&stops, SIGTERM);
+		sigaddset(&stops, SIGINT);
+		sigaddset(&stops, SIGQUIT);
+	}
+	sigprocmask(SIG_BLOCK, &stops, NULL);
+	status = offer(o, s, name, section);
+	if (status || sigtimedwait(&stops, NULL, &(struct timespec){0}) < 0 ||
+		keep_crashed(s, path, unit))
+		return status;
+	fprintf(stderr, "vipctl: the unit is being stopped, so %s is not offered\n", s->vip);
+	status = offer_file_remove(path, false);
+	return status != -ENOENT && tell(path, status);
+}
+
 /* The ways to give curl or wget a login. */
 static bool shows_login(const char *check)
 {
@@ -450,7 +494,7 @@ int run_offer(const struct options *o, int argc, char **argv)
 		fprintf(stderr, "vipctl: %s--check: %s\n", s.keep ? "" : "warning: ", problem);
 	if (s.keep)
 		return problem ? 2 : keep(o, &s, name, text);
-	return offer(o, &s, name, text);
+	return offer_unless_stopped(o, &s, name, text);
 }
 
 /* systemd sets this only for ExecStop= and ExecStopPost=. */
@@ -529,24 +573,6 @@ static struct offer_drain drain_offer(const struct options *o, const struct serv
 		drain = offer_drain_begin(o->socket, l.list, seconds);
 	offered_done(&l);
 	return drain;
-}
-
-/* If the unit stops because of a crash, this marks its offer instead of withdrawing it, and returns true. */
-static bool keep_crashed(const struct service_options *s, const char *path, const char *unit)
-{
-	AUTO_FREE char *text = is_meant(s, path) ? file_content(path) : NULL, *marked = NULL;
-	AUTO_FREE char *crashed = text ? offer_find_crash(unit) : NULL;
-
-	if (!crashed)
-		return false;
-	marked = xasprintf("%s" UNIT_OFFER_CRASHED "%s\n", text, crashed);
-	if (tell(path, offer_file_write(path, marked, false)))
-		return false;
-	fprintf(stderr,
-		"vipctl: %s has crashed, so %s is down unless it has another instance; to remove it, "
-		"run: vipctl withdraw %s --port=%u\n",
-		crashed, s->vip, s->vip, port_of(path));
-	return true;
 }
 
 /* Takes --port for `withdraw`. False: it has told what is wrong. */
