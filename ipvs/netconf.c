@@ -10,6 +10,7 @@
 #include <linux/netconf.h>
 #include <linux/rtnetlink.h>
 #include <stdbool.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "batch.h"
@@ -20,6 +21,12 @@
 #define DUMP_SIZE 32768
 /* How often a netlink dump is tried. It fails if an interface or an address comes or goes between two of its parts. */
 #define DUMP_TRIES 3
+
+/* What the callbacks of a dump get. */
+struct question {
+	unsigned int link; /* The interface that the question is about, if any. */
+	unsigned int answer;
+};
 
 static int on_attribute(const struct nlattr *a, void *userdata)
 {
@@ -38,12 +45,12 @@ static int on_link(const struct nlmsghdr *h, void *userdata)
 
 	(void)mnl_attr_parse(h, sizeof(*m), on_attribute, &on);
 	if (on && (m->ncm_family == AF_INET || m->ncm_family == AF_INET6))
-		*(unsigned int *)userdata |= netconf_bit(m->ncm_family);
+		((struct question *)userdata)->answer |= netconf_bit(m->ncm_family);
 	return MNL_CB_OK;
 }
 
 /* Dumps the messages of `type` for all address families. `header` is the size of their fixed part. */
-static int dump(int fd, uint16_t type, size_t header, mnl_cb_t take, unsigned int *result)
+static int dump(int fd, uint16_t type, size_t header, mnl_cb_t take, struct question *q)
 {
 	_Alignas(struct nlmsghdr) char buf[DUMP_SIZE];
 	struct nlmsghdr *h = mnl_nlmsg_put_header(buf);
@@ -57,15 +64,15 @@ static int dump(int fd, uint16_t type, size_t header, mnl_cb_t take, unsigned in
 	do {
 		ssize_t n = recv(fd, buf, sizeof(buf), 0);
 
-		r = n < 0 ? MNL_CB_ERROR : mnl_cb_run(buf, (size_t)n, 0, 0, take, result);
+		r = n < 0 ? MNL_CB_ERROR : mnl_cb_run(buf, (size_t)n, 0, 0, take, q);
 	} while (r == MNL_CB_OK);
 	return r < 0 ? -errno : 0;
 }
 
 /* Returns the number that `take` has made from a whole dump, or a negative errno. */
-static int ask(uint16_t type, size_t header, mnl_cb_t take)
+static int ask(uint16_t type, size_t header, mnl_cb_t take, unsigned int link)
 {
-	unsigned int result = 0;
+	struct question q = {link};
 	int r = -EINTR;
 
 	for (int i = 0; i < DUMP_TRIES && r == -EINTR; i++) {
@@ -73,22 +80,22 @@ static int ask(uint16_t type, size_t header, mnl_cb_t take)
 
 		if (fd < 0)
 			return fd;
-		result = 0;
-		r = dump(fd, type, header, take, &result);
+		q.answer = 0;
+		r = dump(fd, type, header, take, &q);
 		close(fd);
 	}
-	return r < 0 ? r : (int)result;
+	return r < 0 ? r : (int)q.answer;
 }
 
 int netconf_forwarding(void)
 {
-	return ask(RTM_GETNETCONF, sizeof(struct netconfmsg), on_link);
+	return ask(RTM_GETNETCONF, sizeof(struct netconfmsg), on_link, 0);
 }
 
 static int on_port(const struct nlmsghdr *h, void *userdata)
 {
 	const struct ifinfomsg *m = mnl_nlmsg_get_payload(h);
-	unsigned int *last = userdata;
+	unsigned int *last = &((struct question *)userdata)->answer;
 	const struct nlattr *a;
 
 	mnl_attr_for_each(a, h, sizeof(*m))
@@ -101,7 +108,51 @@ static int on_port(const struct nlmsghdr *h, void *userdata)
 
 int netconf_last_port(void)
 {
-	return ask(RTM_GETLINK, sizeof(struct ifinfomsg), on_port);
+	return ask(RTM_GETLINK, sizeof(struct ifinfomsg), on_port, 0);
+}
+
+enum { IS_BRIDGE = 1, HAS_UPLINK = 2 };
+
+/* Returns the kind that `ip link add` takes as `type`. Hardware has "". */
+static const char *kind_of(const struct nlattr *linkinfo)
+{
+	const struct nlattr *a;
+
+	mnl_attr_for_each_nested(a, linkinfo)
+	{
+		if (mnl_attr_get_type(a) == IFLA_INFO_KIND)
+			return mnl_attr_get_str(a);
+	}
+	return "";
+}
+
+static int on_bridge_or_port(const struct nlmsghdr *h, void *userdata)
+{
+	const struct ifinfomsg *m = mnl_nlmsg_get_payload(h);
+	struct question *q = userdata;
+	const struct nlattr *a;
+	const char *kind = "";
+	bool is_port = false;
+
+	mnl_attr_for_each(a, h, sizeof(*m))
+	{
+		if (mnl_attr_get_type(a) == IFLA_LINKINFO)
+			kind = kind_of(a);
+		else if (mnl_attr_get_type(a) == IFLA_MASTER)
+			is_port = mnl_attr_get_u32(a) == q->link;
+	}
+	if ((unsigned int)m->ifi_index == q->link && strcmp(kind, "bridge") == 0)
+		q->answer |= IS_BRIDGE;
+	if (is_port && strcmp(kind, "veth") != 0 && strcmp(kind, "tun") != 0)
+		q->answer |= HAS_UPLINK;
+	return MNL_CB_OK;
+}
+
+int netconf_is_inner_bridge(unsigned int link)
+{
+	int r = ask(RTM_GETLINK, sizeof(struct ifinfomsg), on_bridge_or_port, link);
+
+	return r < 0 ? r : r == IS_BRIDGE;
 }
 
 int netconf_watch(void)

@@ -17,6 +17,9 @@ static inline unsigned int netconf_bit(uint8_t family)
 int netconf_forwarding(void);
 /* Returns the highest index of an interface that belongs to a bridge or bond, 0 if there is none, or a negative errno. */
 int netconf_last_port(void);
+/* Returns 1 if the interface is a bridge that has no other ports than those of containers and virtual machines (veth
+ * and tap), 0 if not, or a negative errno. */
+int netconf_is_inner_bridge(unsigned int link);
 /* Returns a descriptor that becomes readable when the forwarding settings may have changed, or an interface has come
  * or gone; or a negative errno. */
 int netconf_watch(void);

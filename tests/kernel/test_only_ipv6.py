@@ -48,10 +48,29 @@ def test_an_address_of_ipv4_that_works_stays():
         add_docker(node)
         node.start_vipd(**options)
         assert node.status()["node"]["address"] == "172.17.0.1", "it serves a host that is alone"
-        ip(["link add br0 up type bridge", "address add 10.1.0.1/24 dev br0"], node.netns)
+        ip(["link add br0 up type bridge", "link add eth1 up master br0 type dummy", "address add 10.1.0.1/24 dev br0"],
+           node.netns)
         for more in {}, {"node_address6": node.address6}, {"contacts": "fd00:aa::99"}:
             node.restart_vipd(**options | more)
             assert node.status()["node"]["address"] == "10.1.0.1", more
+
+
+def test_a_bridge_of_containers_may_have_any_name():
+    with Cluster(nodes=1) as cluster:
+        [node] = cluster.nodes
+        remove_ipv4(node)
+        ip(["link add br-mail up type bridge", "address add 172.22.1.1/24 dev br-mail"], node.netns)
+        options = {"masters": None, "node_address": None, "node_address6": node.address6, "key_file": cluster.new_key()}
+        node.start_vipd(**options)
+        assert node.status()["node"]["address"] is None, "it has no container yet"
+        ip(["link add box0 up master br-mail type veth peer name box1"], node.netns)
+        node.restart_vipd(**options)
+        assert node.status()["node"]["address"] is None
+        # A host that is itself a container has a veth as its way to the others.
+        ip([f"address del {node.address6}/64 dev eth0", "link set eth0 master br-mail",
+            f"address add {node.address6}/64 dev br-mail nodad"], node.netns)
+        node.restart_vipd(**options)
+        assert node.status()["node"]["address"] == "172.22.1.1"
 
 
 @pytest.mark.long

@@ -51,6 +51,8 @@ def addresses_in_config(host):
     pytest.param([*PUBLIC, "link set eth0 down"], [], "", id="no private"),
     pytest.param(["address del 10.0.0.11/24 dev eth0", *link("pub0", "2001:db8:1::1/64 nodad"),
                   "route add ::/0 dev pub0"], [], "fd00:aa::11", id="only IPv6"),
+    pytest.param(["address del 10.0.0.11/24 dev eth0", *link("br-mail", "172.22.1.1/24")], ["--interface=eth0"],
+                 "fd00:aa::11", id="only IPv6, and a bridge of containers"),
     pytest.param([*PUBLIC, "link set eth0 down", "tuntap add tun0 mode tun", "link set tun0 up",
                   "address add 10.8.0.1/24 dev tun0"], [], "10.8.0.1", id="a tunnel"),
     pytest.param(PUBLIC + SECOND, ["--interface=eth1"], "10.1.0.11", id="named"),

@@ -8,6 +8,7 @@
 #include "agent/base/sockaddr.h"
 #include "agent/base/util.h"
 #include "ipvs/fib.h"
+#include "ipvs/netconf.h"
 
 #define RANGE_BITS 12
 
@@ -31,7 +32,8 @@ const char *network_address_of(const char *link, struct ip_addr *ret)
 
 		if (!node_is_usable(&a))
 			continue;
-		has_ipv4 |= a.family == AF_INET && !node_is_guest_bridge(i->ifa_name);
+		has_ipv4 |= a.family == AF_INET && !node_is_guest_bridge(i->ifa_name) &&
+			    netconf_is_inner_bridge(if_nametoindex(i->ifa_name)) != 1;
 		if (strcmp(i->ifa_name, link) == 0 &&
 			(a.family != ret->family || node_is_temporary(ret)))
 			*ret = a;
