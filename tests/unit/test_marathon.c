@@ -294,6 +294,28 @@ static void test_readiness_after_a_forced_deployment(void **state)
 	}
 }
 
+#define NEXT_TASK ", {\"id\": \"next\", \"version\": \"3\"}"
+
+/* Between two lists the task gets ready, Marathon kills the old one, and the next deployment begins. */
+static void test_readiness_after_a_quick_next_deployment(void **state)
+{
+	const char *next = WITH_TASKS("3", HAS_CHECK DEPLOYING, NEW_TASK NEXT_TASK);
+	struct apps *a = apps_new();
+
+	assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING READY(false))));
+	assert_true(is_ready_after(a, 1, next));
+	assert_true(is_ready_after(a, 1, next));
+	apps_free(a);
+
+	/* If a forced deployment kills the old task, that says nothing of the one that never was ready. */
+	a = apps_new();
+	assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING READY(false))));
+	assert_false(is_ready_after(
+		a, 1, WITH_TASKS("3", HAS_CHECK DEPLOYING, OLD_TASK NEW_TASK NEXT_TASK)));
+	assert_false(is_ready_after(a, 1, next));
+	apps_free(a);
+}
+
 static void fail_over_while_stuck(struct apps *a)
 {
 	assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING READY(false))));
@@ -404,6 +426,7 @@ int main(void)
 		cmocka_unit_test(test_the_last_table_stands_in_for_results),
 		cmocka_unit_test(test_readiness_checks),
 		cmocka_unit_test(test_readiness_after_a_forced_deployment),
+		cmocka_unit_test(test_readiness_after_a_quick_next_deployment),
 		cmocka_unit_test(test_readiness_after_a_failover),
 		cmocka_unit_test(test_buckets),
 	};

@@ -32,8 +32,8 @@ struct entry {
 	bool unready, was_unready;
 	/* For this many more polls of Marathon, the task is not ready while its first readiness result is missing. */
 	uint8_t patience;
-	bool listed;   /* Marathon's current answer lists this id. */
-	bool replaces; /* The task's application still has tasks of an earlier version. */
+	bool listed; /* Marathon's current answer lists this id. */
+	bool replaces; /* The task is of the latest deployment, and tasks of an earlier version still run. */
 	uint64_t listed_at;
 	/* After Marathon has lost its leader, `unready` stays set until this time unless a result comes. Otherwise this
 	 * is 0. */
@@ -128,6 +128,11 @@ static bool is_of_deployment(const struct json_value *app, const struct json_val
 	return version && strcmp(version, str_or(json_text(json_member(app, "version")), "")) == 0;
 }
 
+static const char *version_of(const struct json_value *task)
+{
+	return str_or(json_text(json_member(task, "version")), "");
+}
+
 static void take_readiness(struct results *r, const struct json_value *results)
 {
 	JSON_EACH (result, results) {
@@ -162,7 +167,8 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 	const struct json_value *tasks = json_member(app, "tasks");
 	const struct json_value *readiness = json_member(app, "readinessCheckResults");
 	const struct entry *old_app = find(r, id);
-	bool checked = tasks && checks_are_marathons(app), strict = r->has_list, replaces = false;
+	bool checked = tasks && checks_are_marathons(app), strict = r->has_list;
+	const char *oldest = NULL;
 	bool has_readiness = has_elements(json_member(app, "readinessChecks"));
 	bool has_deployment = has_elements(json_member(app, "deployments"));
 	bool deploying = has_readiness && (has_deployment || has_elements(readiness));
@@ -178,12 +184,14 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 		return;
 	JSON_EACH (task, tasks) {
 		strict |= result_of(task) != WEIGHT_NO_RESULT;
-		replaces |= !is_of_deployment(app, task);
+		if (!oldest || strcmp(version_of(task), oldest) < 0)
+			oldest = version_of(task);
 	}
 	JSON_EACH (task, tasks) {
 		const char *task_id = json_text(json_member(task, "id"));
 		const struct entry *old = task_id ? find(r, task_id) : NULL;
 		struct entry e = {.reason = checked ? result_of(task) : WEIGHT_HEALTHY};
+		bool has_older = !str_equal(version_of(task), oldest);
 
 		if (!task_id || *task_id == '/')
 			continue;
@@ -199,11 +207,12 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 			e.patience = old->patience - (old->patience && has_started(app, task));
 		else if (deploying && r->has_list && is_of_deployment(app, task))
 			e.patience = READINESS_PATIENCE;
-		e.replaces = replaces;
+		e.replaces = has_older && is_of_deployment(app, task);
 		e.held_until = old ? old->held_until : 0;
 		/* A task may stay not ready without a new result, but not once Marathon has killed the old tasks that
-		 * it replaces: the application would have no usable task. */
-		if (awaited && old && (replaces || !old->replaces))
+		 * it replaces: the application would have no usable task. That also holds if the next deployment has
+		 * begun since the last list. */
+		if (awaited && old && (has_older || !old->replaces))
 			e.unready = stays_unready(
 				r, old, has_deployment && !is_of_deployment(app, task));
 		e.unready |= e.patience > 0;
