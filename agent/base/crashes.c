@@ -68,7 +68,8 @@ void crashes_done(struct crashes *c)
 		return;
 	if (crashes_age(c) >= 0)
 		save(c, "-");
-	else /* Saving an empty content removes the file, which also works on a full disk. */
+	/* Saving an empty content removes the file, which also works on a full disk. */
+	if (crashes_age(c) < 0 || !state_file_flush(c->file))
 		state_file_save(c->file, xstrdup(""));
 	c->file = state_file_free(c->file);
 }

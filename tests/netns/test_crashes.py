@@ -65,9 +65,13 @@ def test_a_power_cut_is_no_crash(node):
     assert start(node) == STARTED and "vipd-crashed" not in ids(listed(node))
 
 
-def test_nor_is_a_stop_on_a_full_disk(node, tmp_path):
+@pytest.mark.parametrize("after_crash", [False, True])
+def test_nor_is_a_stop_on_a_full_disk(node, tmp_path, after_crash):
     with small_disk(tmp_path / "disk") as disk:
         start(node, disk)
+        if after_crash:
+            node.kill_vipd()
+            assert start(node, disk) == AFTER_CRASH
         filler = fill(disk)
         node.stop_vipd()
         filler.unlink()
