@@ -75,6 +75,18 @@ def test_why_names_a_primary_that_listens_only_on_loopback(overlay, services):
                 wait_says(node, f"listen on its host's address {one.address};", "why", f"{name}.vip.internal")
 
 
+@pytest.mark.overlay(nodes=1, ipv6="yes", node_address6="fd00:9::1")
+def test_why_names_loopback_for_a_primary_whose_port_of_ipv6_is_not_known(overlay, services):
+    """No link has the node's IPv6 address yet, so only the port of IPv4 counts as closed."""
+    [one] = overlay.nodes
+    services.write(one, "[db]\nvip = db:8001\nprimary = yes\ncheck = http:/\n")
+    with answering(one, ":8001"):
+        services.start()
+        wait_until(lambda: services.backends(one, "db.vip.internal:8001").get(one.address), "it is the primary")
+    with answering(one, "127.0.0.1:8001"):
+        wait_says(one, "Connection refused. It listens on 127.0.0.1, but not at its IPv4 address", "why", "db")
+
+
 @pytest.mark.overlay(nodes=1)
 def test_a_check_with_an_interval_runs_early_only_for_a_reason(overlay, services):
     one = overlay.nodes[0]

@@ -221,6 +221,25 @@ static struct primary_trouble describe_unchecked_restart(const struct trouble_co
 			host, t->command)};
 }
 
+/* If `b` is a server's backend of IPv6, returns a remark on a port of IPv4 that is open only on loopback, or else NULL.
+ * It is no more than a remark, because the server may well listen at its IPv6 address. The caller frees it. */
+static char *remark_on_ipv4(const struct trouble_context *t, const struct vip_backend *b)
+{
+	const struct vip *four = t->r->vip;
+
+	for (size_t i = 0; b->address.family == AF_INET6 && i < four->n_backends; i++) {
+		const struct vip_backend *twin = &four->backends[i];
+		const char *loopback = twin->port == b->port && strcmp(twin->task, b->task) == 0
+					       ? why_loopback(t->in, four, twin)
+					       : NULL;
+
+		if (loopback)
+			return xasprintf(
+				". It listens on %s, but not at its IPv4 address", loopback);
+	}
+	return NULL;
+}
+
 /* Explains why a VIP has no usable primary, and what to do. If the last primary still listens and has passed its
  * check before, no promotion is suggested: the primary may be healthy, and there would then be two. */
 static struct primary_trouble describe_missing(const struct trouble_context *t)
@@ -265,10 +284,12 @@ static struct primary_trouble describe_missing(const struct trouble_context *t)
 		trouble.fix = why_loopback_fix(&b->address, false);
 	} else if (b && b->failing && !b->notes->primary.standby && !holder->down &&
 		   !holder->unwatched && !holder->closed) {
+		AUTO_FREE char *remark = remark_on_ipv4(t, b);
+
 		trouble.text =
 			xasprintf("has no primary, so new connections are refused: %s listens and "
-				  "has passed its check before, but fails it now%s%s",
-				t->holder, said ? ": " : "", str_or(said, ""));
+				  "has passed its check before, but fails it now%s%s%s",
+				t->holder, said ? ": " : "", str_or(said, ""), str_or(remark, ""));
 		trouble.fix =
 			xstrdup("remove the cause of that failure, which vipctl primary shows. The "
 				"server may be well, and keeps its open connections");
