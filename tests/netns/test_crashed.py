@@ -127,7 +127,7 @@ def test_a_unit_withdraws_because_of_a_crash(overlay):
 @pytest.mark.overlay(nodes=1)
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT, signal.SIGQUIT], ids=lambda stop: stop.name)
 def test_a_unit_is_stopped_during_its_offer(overlay, stop):
-    """systemd sends the unit's KillSignal to vipctl, and skips ExecStop. The test has vipd's socket, where vipctl waits."""
+    """systemd sends the unit's KillSignal to vipctl, and skips ExecStop. The test plays a vipd that is slow."""
     [node] = overlay.nodes
     host, systemd = Host(node), Systemd(node)
 
