@@ -141,6 +141,7 @@ struct pool_report instance_report(const struct instance *i, enum proxy_state pr
 		.copies = i->copies,
 		.faults = i->faults,
 		.sites = i->sites,
+		.other_sites_valid = i->other_sites_valid,
 		.old_processes = i->n_old_processes};
 
 	if (i->leave_at)

@@ -26,9 +26,10 @@ struct instance {
 	char *error;
 	json_object *ports;   /* The port of each frontend, by its name; NULL if not known yet. */
 	int taken_stats_port; /* See struct pool_report. */
-	/* The latest thorough job has found these three parts of the pool's report. They are zero if not known. */
+	/* The latest thorough job has found these four parts of the pool's report. They are zero if not known. */
 	struct pool_faults faults;
 	json_object *sites;
+	bool other_sites_valid;
 	size_t n_old_processes;
 	struct unreached unreached;
 	/* Which of the operator's certificate files this node can use (pool/copies.h); NULL if not known. */

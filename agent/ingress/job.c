@@ -329,7 +329,8 @@ static void find_faults(struct job *j)
 			unreached_report(&i->unreached, &i->faults);
 			own_certificates_report(&j->settings, p, &i->faults);
 			i->copies = own_certificates_copies(&j->settings, p, &i->faults);
-			i->sites = own_certificates_of_sites(&j->settings, p, j->tasks);
+			i->sites = own_certificates_of_sites(
+				&j->settings, p, j->tasks, &i->other_sites_valid);
 			i->n_old_processes = n_old;
 		}
 		pool_free(p);

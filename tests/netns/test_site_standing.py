@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Every node says of a site what its visitor gets. curl is the visitor."""
+import collections
 import datetime
 import json
 import re
@@ -140,6 +141,48 @@ def test_a_label_makes_a_site_that_waits_for_its_certificate(sites):
     assert wait_standing(sites.cluster.nodes, "unsure", "self-signed", "blog.example.org")["verdict"] == "ok"
     sites.apps["web"].kill()
     wait_standing(sites.cluster.nodes, "down", "stopped listening", "blog.example.org")
+
+
+def create_large_pool(sites, routes, vips, **frontend):
+    """`routes` has the backend of each host name, and `vips` the VIP of each backend."""
+    file = sites.cluster.dir / "large.json"
+    file.write_text(json.dumps({"name": "large", "count": 1, "haproxy": {
+        "frontends": [{"linkBackend": {"map": [{"hostEq": h, "backend": b} for h, b in routes.items()]}, **frontend}],
+        "backends": [{"name": name, "services": [{"vip": vip}]} for name, vip in vips.items()]}}))
+    sites.vipctl("pool", "create", file, status=None)
+
+
+def wait_counts(sites, **counts):
+    """The status lists only 200 sites, but the metrics have all."""
+    def agrees(node):
+        metrics = ask_vipd(node.socket, "/metrics")[1].decode()
+        assert collections.Counter(re.findall(r'site="[^"]+",standing="(\w+)"} 1', metrics)) == counts
+        return True
+    for node in sites.cluster.nodes:
+        wait_until(lambda n=node: agrees(n), f"{node.name} counts {counts}", 40, 0.2)
+
+
+@pytest.mark.long
+def test_more_backends_are_down_than_a_report_can_name(sites):
+    create_large_pool(sites, {f"s{n}.example.com": f"b{n}" for n in range(205)},
+                      {f"b{n}": f"gone{n}:80" for n in range(205)}, bindPort=80, protocol="HTTP")
+    wait_counts(sites, down=200, unsure=5)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("n_valid, n_self_signed", [(205, 1), (0, 205)])
+def test_more_sites_have_tls_than_a_report_can_name(sites, n_valid, n_self_signed):
+    hosts = [f"s{n}.example.com" for n in range(n_valid)] + [f"s{n}.example.org" for n in range(n_self_signed)]
+    create_large_pool(sites, dict.fromkeys(hosts, "web"), {"web": "web:8080"}, bindPort=443, protocol="HTTPS",
+                      certificates=["$AUTOCERT", "$SECRETS/wild.pem"])
+    wait_counts(sites, unsure=n_self_signed, **({"ok": n_valid} if n_valid else {}))
+
+
+@pytest.mark.long
+def test_more_sites_lack_a_certificate_than_a_report_can_name(sites):
+    create_large_pool(sites, {f"s{n}.example.org": "web" for n in range(12)}, {"web": "web:8080"}, bindPort=443,
+                      protocol="HTTPS", certificates=["$SECRETS/wild.pem"])
+    wait_counts(sites, down=10, unsure=2)
 
 
 @pytest.mark.long

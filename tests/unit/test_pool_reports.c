@@ -68,6 +68,26 @@ static void test_sites_go_before_faults(void **state)
 	json_object_put(json);
 }
 
+static void test_valid_sites_go_first_and_stay_known(void **state)
+{
+	json_object *json = json_tokener_parse(
+		"{\"pools\":{\"a\":{\"sites\":{\"old.org\":{\"expires\":1},"
+		"\"valid.org\":{\"issuer\":\"an authority\",\"expires\":99999999999}}}}}");
+	json_object *pool = json_object_object_get(json_object_object_get(json, "pools"), "a");
+	struct pool_report p;
+
+	report_shorten(json, strlen(json_object_to_json_string(json)) - 1);
+	assert_string_equal(json_object_to_json_string_ext(pool, JSON_C_TO_STRING_PLAIN),
+		"{\"sites\":{\"old.org\":{\"expires\":1}},\"other_sites_valid\":true}");
+	p = pool_report_read(pool);
+	assert_true(pool_report_covers_site(&p, "valid.org"));
+
+	report_shorten(json, strlen(json_object_to_json_string(json)) - 1);
+	p = pool_report_read(pool);
+	assert_false(pool_report_covers_site(&p, "old.org"));
+	json_object_put(json);
+}
+
 static void test_networks(void **state)
 {
 	struct node_report report = report_read(
@@ -90,6 +110,7 @@ int main(void)
 		cmocka_unit_test(test_tidy),
 		cmocka_unit_test(test_shorten),
 cmocka_unit_test(test_sites_go_before_faults),
+		cmocka_unit_test(test_valid_sites_go_first_and_stay_known),
 		cmocka_unit_test(test_networks),
 	};
 

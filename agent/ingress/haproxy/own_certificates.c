@@ -556,7 +556,8 @@ uint64_t own_certificates_checksum(const struct haproxy_settings *settings, cons
 static void add_fault(
 	struct pool_faults *faults, enum pool_fault kind, const char *object, char *text)
 {
-	pool_faults_add(faults, kind, object, text, REPORTED_MAX);
+	if (!pool_faults_add(faults, kind, object, text, REPORTED_MAX) && kind == POOL_FAULT_UNFIT)
+		pool_faults_add(faults, POOL_FAULT_INCOMPLETE, NULL, NULL, 0);
 	free(text);
 }
 
@@ -785,7 +786,7 @@ static void add_trusted(const struct haproxy_settings *settings, const struct po
 		const struct site_certificate c =
 			site_certificate_read(find_for_host(index, other));
 
-		if (c.expires > time(NULL) && !str_equal(c.issuer, CERTIFICATE_SELF_SIGNED))
+		if (site_certificate_is_valid(&c))
 			json_object_object_add(trusted, other, none);
 	}
 }
@@ -837,7 +838,7 @@ static json_object *add_hosts(const struct pool *p, const struct pool_frontend *
 	if (f->protocol == POOL_HTTPS)
 		spares_write_hosts(p, tasks, out);
 	fclose(out);
-	for (char *rest = lines; rest && json_object_object_length(sites) < REPORT_SITES_MAX;) {
+	for (char *rest = lines; rest;) {
 		char *line = strsep(&rest, "\n"), *host = strsep(&line, " ");
 
 		if (*host && !json_object_object_get_ex(sites, host, NULL)) {
@@ -848,28 +849,70 @@ static json_object *add_hosts(const struct pool *p, const struct pool_frontend *
 	return hosts;
 }
 
-/* Returns the certificate that HAProxy serves for each of the pool's host names. The choice mirrors HAProxy's: the
- * first certificate with the exact name, else the first with a matching wildcard, else the first of all. */
-json_object *own_certificates_of_sites(
-	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks)
+/* Removes host names from `sites` until they fit into a report. Those with a valid certificate go first, and the last
+ * of them first. `hosts` has the names of each frontend. Returns whether some had to go, and all of these are valid. */
+static bool make_room(const struct haproxy_settings *settings, const struct pool *p,
+	json_object *hosts, json_object *sites)
+{
+	AUTO_JSON json_object *valid = json_object_new_object();
+	int n_others, room_for_valid, room_for_others = REPORT_SITES_MAX;
+
+	if (json_object_object_length(sites) <= REPORT_SITES_MAX)
+		return false;
+	for (size_t i = 0; i < p->haproxy->n_frontends; i++)
+		if (json_object_array_get_idx(hosts, i))
+			add_trusted(settings, p, &p->haproxy->frontends[i],
+				json_object_array_get_idx(hosts, i), valid);
+	n_others = json_object_object_length(sites) - json_object_object_length(valid);
+	room_for_valid = REPORT_SITES_MAX - n_others;
+	json_object_object_foreach(sites, host, unused)
+	{
+		int *room = json_object_object_get_ex(valid, host, NULL) ? &room_for_valid
+									 : &room_for_others;
+
+		(void)unused;
+		if (--*room < 0)
+			json_object_object_del(sites, host);
+	}
+	return n_others <= REPORT_SITES_MAX;
+}
+
+/* Gives those of the frontend's `hosts` that are keys of `sites` their certificate there. The choice mirrors HAProxy's:
+ * the first certificate with the exact name, else the first with a matching wildcard, else the first of all. */
+static void add_certificates(const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_frontend *f, json_object *hosts, json_object *sites)
+{
+	AUTO_JSON json_object *listed = json_object_new_object(), *index = NULL;
+
+	json_object_object_foreach(hosts, name, unused)
+	{
+		if (json_object_object_get_ex(sites, name, NULL))
+			json_object_object_add(listed, name, unused);
+	}
+	if (json_object_object_length(listed))
+		index = index_frontend(settings, p, f, listed);
+	json_object_object_foreach(listed, host, found)
+	{
+		found = find_for_host(index, host) ?: json_object_object_get(index, "");
+		json_object_object_add(sites, host, json_object_get(found));
+	}
+}
+
+json_object *own_certificates_of_sites(const struct haproxy_settings *settings,
+	const struct pool *p, const struct slots *tasks, bool *ret_others_valid)
 {
 	const struct pool_haproxy *h = p->haproxy;
 	json_object *sites = json_object_new_object();
+	AUTO_JSON json_object *hosts = json_object_new_array();
 
-	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++) {
-		AUTO_JSON json_object *hosts = NULL, *index = NULL;
-
-		if (!pool_ends_tls(f))
-			continue;
-		hosts = add_hosts(p, f, tasks, sites);
-		if (json_object_object_length(hosts))
-			index = index_frontend(settings, p, f, hosts);
-		json_object_object_foreach(hosts, host, found)
-		{
-			found = find_for_host(index, host) ?: json_object_object_get(index, "");
-			json_object_object_add(sites, host, json_object_get(found));
-		}
-	}
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
+		json_object_array_add(
+			hosts, pool_ends_tls(f) ? add_hosts(p, f, tasks, sites) : NULL);
+	*ret_others_valid = make_room(settings, p, hosts, sites);
+	for (size_t i = 0; i < h->n_frontends; i++)
+		if (json_object_array_get_idx(hosts, i))
+			add_certificates(settings, p, &h->frontends[i],
+				json_object_array_get_idx(hosts, i), sites);
 	mark_upgraded(settings, p, tasks, sites);
 	return sites;
 }

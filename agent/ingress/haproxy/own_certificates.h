@@ -37,6 +37,7 @@ json_object *own_certificates_copies(const struct haproxy_settings *settings, co
 json_object *own_certificates_upgraded(const struct haproxy_settings *settings,
 	const struct pool *p, const struct spares_wanted *wanted);
 /* Returns the map pool_report.sites: the certificate of each host name, whether it is the operator's or
- * an ordered one. The caller releases the object. */
-json_object *own_certificates_of_sites(
-	const struct haproxy_settings *settings, const struct pool *p, const struct slots *tasks);
+ * an ordered one. The caller releases the object. `ret_others_valid` gets
+ * pool_report.other_sites_valid. */
+json_object *own_certificates_of_sites(const struct haproxy_settings *settings,
+	const struct pool *p, const struct slots *tasks, bool *ret_others_valid);

@@ -2,10 +2,12 @@
 #include "agent/ingress/pool/report.h"
 
 #include <inttypes.h>
+#include <time.h>
 
 #include "agent/base/items.h"
 #include "agent/base/prefix.h"
 #include "agent/base/util.h"
+#include "agent/ingress/acme/certificate.h"
 #include "agent/ingress/pool/copies.h"
 
 static const char *const state_names[] = {[POOL_STATE_UNKNOWN] = "unknown",
@@ -216,6 +218,7 @@ struct pool_report pool_report_read(json_object *json)
 		.copies = read_map(json, "copies"),
 		.faults = read_faults(json),
 		.sites = read_map(json, "sites"),
+		.other_sites_valid = read_flag(json, "other_sites_valid"),
 		.old_processes =
 			json_object_get_uint64(read_member(json, "old_processes", json_type_int)),
 		.no_authority = read_flag(json, "no_authority"),
@@ -329,6 +332,23 @@ char *server_errors_say(const struct server_errors *e, const char *node)
 	return xasprintf("%s (%s) gave 5xx for %" PRIu64 " of %" PRIu64
 			 " requests to %s in the last 5 min, by HAProxy on %s",
 		e->host, e->server, e->n_errors, e->n_answers, e->backend, node);
+}
+
+bool site_certificate_is_valid(const struct site_certificate *c)
+{
+	return c->expires > time(NULL) && !str_equal(c->issuer, CERTIFICATE_SELF_SIGNED);
+}
+
+/* Returns whether no host name with a certificate that is not valid can be missing from the report. */
+static bool covers_all_sites(const struct pool_report *p)
+{
+	return p->sites &&
+	       (p->other_sites_valid || json_object_object_length(p->sites) < REPORT_SITES_MAX);
+}
+
+bool pool_report_covers_site(const struct pool_report *p, const char *host)
+{
+	return covers_all_sites(p) || json_object_object_get_ex(p->sites, host, NULL);
 }
 
 const char *pool_report_lack(const struct pool_report *p, const char *file)
@@ -518,6 +538,7 @@ json_object *pool_report_write(const struct pool_report *p)
 	write_shared(o, "copies", p->copies);
 	write_faults(o, p->faults);
 	write_shared(o, "sites", p->sites);
+	write_flag(o, "other_sites_valid", p->other_sites_valid);
 	if (p->old_processes)
 		json_object_object_add(
 			o, "old_processes", json_object_new_uint64(p->old_processes));
@@ -595,8 +616,44 @@ static json_object *find_longest(json_object *pools)
 	return longest;
 }
 
-/* Removes a member from one pool after the other, until the report is short enough. */
-static void drop_member(json_object *json, const char *key, size_t max)
+static void drop_server_errors(json_object *pool)
+{
+	json_object_object_del(pool, "server_errors");
+}
+
+static void drop_valid_sites(json_object *pool)
+{
+	const struct pool_report p = pool_report_read(pool);
+	json_object *rest;
+
+	if (!covers_all_sites(&p))
+		return;
+	rest = json_object_new_object(); /* The caller may share p.sites, so that must not change. */
+	json_object_object_foreach(p.sites, host, value)
+	{
+		const struct site_certificate c = site_certificate_read(value);
+
+		if (site_certificate_is_valid(&c))
+			write_flag(pool, "other_sites_valid", true);
+		else
+			json_object_object_add(rest, host, json_object_get(value));
+	}
+	json_object_object_add(pool, "sites", rest);
+}
+
+static void drop_sites(json_object *pool)
+{
+	json_object_object_del(pool, "sites");
+	json_object_object_del(pool, "other_sites_valid");
+}
+
+static void drop_copies(json_object *pool)
+{
+	json_object_object_del(pool, "copies");
+}
+
+/* Calls `drop` for one pool after the other, until the report is short enough. */
+static void drop_from_pools(json_object *json, void (*drop)(json_object *pool), size_t max)
 {
 	json_object *pools = json_object_object_get(json, "pools");
 
@@ -605,7 +662,7 @@ static void drop_member(json_object *json, const char *key, size_t max)
 		(void)name;
 		if (strlen(json_object_to_json_string(json)) <= max)
 			return;
-		json_object_object_del(instance, key);
+		drop(instance);
 	}
 }
 
@@ -613,9 +670,10 @@ void report_shorten(json_object *json, size_t max)
 {
 	json_object *pools = json_object_object_get(json, "pools"), *pool;
 
-	drop_member(json, "server_errors", max);
-	drop_member(json, "sites", max);
-	drop_member(json, "copies", max);
+	drop_from_pools(json, drop_server_errors, max);
+	drop_from_pools(json, drop_valid_sites, max);
+	drop_from_pools(json, drop_sites, max);
+	drop_from_pools(json, drop_copies, max);
 	while (strlen(json_object_to_json_string(json)) > max && (pool = find_longest(pools))) {
 		for (size_t i = 0; i < ARRAY_SIZE(long_faults); i++)
 			json_object_object_del(pool, fault_keys[long_faults[i]]);

@@ -88,6 +88,8 @@ struct site_certificate {
 };
 /* Reads a value of the map pool_report.sites. `json` may be NULL, and must outlive the result. */
 struct site_certificate site_certificate_read(json_object *json);
+/* Returns whether the certificate has not expired, and is not self-signed. */
+bool site_certificate_is_valid(const struct site_certificate *c);
 /* Returns a value for the map pool_report.sites. The caller releases it. */
 json_object *site_certificate_write(const struct site_certificate *c);
 
@@ -146,6 +148,8 @@ struct pool_report {
 	struct pool_faults faults;
 	/* The certificate of each host name with TLS, for site_certificate_read(); null if it is not known. */
 	json_object *sites;
+	/* Some host names have no room in `sites`, and all of these have a valid certificate. 0.10.0 does not send it. */
+	bool other_sites_valid;
 	/* How many of HAProxy's processes from before a reload still have connections. */
 	uint64_t old_processes;
 	bool no_authority; /* The node orders no certificates, so $AUTOCERT is self-signed. */
@@ -175,6 +179,9 @@ json_object *pool_report_write(const struct pool_report *p);
 /* Returns a message like "backend web on 10.0.0.1: WHY" for the first backend that is down. Returns NULL if none is, or
  * if the pool does not run. Caller frees. */
 char *pool_report_outage(const struct pool_report *p, const char *node);
+
+/* Returns whether the report tells the state of the certificate for this host name with TLS. */
+bool pool_report_covers_site(const struct pool_report *p, const char *host);
 
 /* Returns why the node has no usable copy of "$SECRETS/FILE". Returns NULL if it has one, if it does not say, or if
  * `file` is NULL. */
@@ -207,8 +214,8 @@ struct node_report report_read(uint64_t node, json_object *json);
 void report_done(struct node_report *r);
 /* Returns a node's report as JSON, which shares the lists and maps of `r`. The caller releases the object. */
 json_object *report_write(const struct node_report *r);
-/* Shortens a report to at most `max` bytes of text. It removes "server_errors", "sites" and "copies" first, and then the
- * lists of faults, beginning with the pool whose report is longest. */
+/* Shortens a report to at most `max` bytes of text. It removes "server_errors", the valid "sites", the other "sites" and
+ * "copies" first, and then the lists of faults, beginning with the pool whose report is longest. */
 void report_shorten(json_object *json, size_t max);
 /* Returns the part of a node's report about one pool. The result is valid as long as `r`, which may be NULL. */
 struct pool_report report_pool(const struct node_report *r, const char *pool);

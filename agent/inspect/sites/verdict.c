@@ -121,6 +121,9 @@ static struct fault check_certificate(
 	if (is_stand_in && !site->certificate)
 		return (struct fault){VERDICT_UNSURE,
 			TEXT(in, "%s has only a self-signed certificate so far", n->host)};
+	if (site->ends_tls && !pool_report_covers_site(&n->report, site->name))
+		return (struct fault){
+			VERDICT_UNSURE, TEXT(in, "%s does not report its certificate", n->host)};
 	return no_fault;
 }
 
@@ -179,6 +182,10 @@ static struct fault check_target(
 	if (s && s->verdict == VERDICT_UNSURE)
 		return (struct fault){VERDICT_UNSURE,
 			TEXT(in, "its service is unsure: %s", standing_words(s).text)};
+	if (n->report.faults.incomplete)
+		return (struct fault){VERDICT_UNSURE,
+			TEXT(in, "%s has more faults than it can report", n->host),
+			TEXT(in, "vipctl pool status %s", in->pool->pool)};
 	return no_fault;
 }
 

@@ -11,8 +11,7 @@
  *	unsure    this node cannot tell, or the site waits for its first certificate or for its address to move
  *	degraded  it fails on some nodes or paths, its last visitors have failed, or its certificate cannot be renewed from its file
  *
- * A backend that a pool reaches only by `defaultBackend`, a path or `hostReg` is no site. A report
- * has room for 200 sites with TLS and 200 backends that are down, so further sites can count as ok.
+ * A backend that a pool reaches only by `defaultBackend`, a path or `hostReg` is no site.
  * A site whose only visitor keeps asking for a broken page is degraded.
  *
  * This module is pure.
