@@ -617,6 +617,11 @@ static uint32_t take_sessions(void *d, const struct ip_addr *address, uint16_t p
 	return sessions_take(((struct daemon *)d)->sessions, address, port);
 }
 
+static const char *pools_with_sessions(void *d)
+{
+	return sessions_pools(((struct daemon *)d)->sessions);
+}
+
 static void open_remaining(struct daemon *d, sd_event *loop)
 {
 	AUTO_FREE char *master = xasprintf("%s/master.sock", d->config->ingress_dir);
@@ -624,7 +629,8 @@ static void open_remaining(struct daemon *d, sd_event *loop)
 	d->sessions = sessions_new(master);
 	d->remaining = remaining_new(loop, d->facts, &d->forwarding,
 		maintainer_maintenance(d->maintainer),
-		(struct direct_connections){renew_sessions, pools_are_in_step, take_sessions, d});
+		(struct direct_connections){
+			renew_sessions, pools_are_in_step, take_sessions, pools_with_sessions, d});
 }
 
 static int open_kernel(struct daemon *d, sd_event *loop)

@@ -162,6 +162,21 @@ static bool confirm(struct remaining *r, nsec_t taken)
 	return strcmp(r->counted, r->known) == 0;
 }
 
+static bool is_node_drained(const struct remaining *r)
+{
+	struct drained_list l = maintenance_get(r->maintenance, MAINTENANCE_SELF);
+
+	for (size_t i = 0; i < l.n; i++)
+		if (!l.list[i].address.family)
+			return true;
+	return false;
+}
+
+static const char *own_pools(const struct remaining *r)
+{
+	return is_node_drained(r) ? r->direct.pools(r->direct.userdata) : "";
+}
+
 static void tell_others(const struct remaining *r)
 {
 	char *text = NULL, vip[IP_ADDR_STRLEN], backend[IP_ADDR_STRLEN];
@@ -173,6 +188,8 @@ static void tell_others(const struct remaining *r)
 		abort(); /* out of memory */
 	if (*r->counted)
 		fprintf(f, "%s\n", r->counted);
+	if (*own_pools(r))
+		fprintf(f, "pools%s\n", own_pools(r));
 	for (size_t i = 0; i < r->own.n && ftell(f) < DOCUMENT_BYTES_MAX - 200; i++) {
 		const struct use *u = &r->own.list[i];
 
@@ -206,7 +223,8 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	if (r->n_seen < keys.n) {
 		timer_at(r->timer, now_ns() + NEXT_SERVICES);
 	} else {
-		nsec_t pools = keys.n > 0 ? r->direct.renew(r->direct.userdata) : r->round_began;
+		bool counts = keys.n > 0 || is_node_drained(r);
+		nsec_t pools = counts ? r->direct.renew(r->direct.userdata) : r->round_began;
 		bool done = confirm(r, pools < r->round_began ? pools : r->round_began);
 
 		r->n_seen = r->own.n = 0;
@@ -214,7 +232,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 		tell_others(r);
 		if (!done && now_ns() < r->known_since + HURRY_FOR)
 			timer_at(r->timer, now_ns() + HURRY_EVERY);
-		else if (keys.n > 0)
+		else if (counts)
 			timer_at(r->timer, now_ns() + LOOK_EVERY);
 	}
 	free(keys.list);
@@ -313,6 +331,26 @@ uint64_t remaining_count(
 			n += sum(&r->reports[i].uses, vip, b);
 	}
 	return n;
+}
+
+char *remaining_pools(const struct remaining *r, uint64_t node)
+{
+	static const char start[] = "\npools";
+	size_t n = 0;
+	const uint8_t *bytes = NULL;
+	AUTO_FREE char *text = NULL;
+	const char *line;
+
+	if (node == MAINTENANCE_SELF)
+		return xstrdup(own_pools(r));
+	if (liveness_word_holds(cluster_liveness(r->forwarding->cluster), node, UINT64_MAX))
+		bytes = facts_get(r->facts, node, REMAINING_DOCUMENT, &n);
+	text = xasprintf("\n%.*s", (int)n, bytes ? (const char *)bytes : "");
+	line = strstr(text, start);
+	if (!line)
+		return xstrdup("");
+	line += strlen(start);
+	return xstrndup(line, strcspn(line, "\n"));
 }
 
 bool remaining_is_counted(const struct remaining *r, const struct drained *drain)

@@ -12,6 +12,10 @@
  *
  *	counted SINCE ...
  *
+ * A node that is drained as a whole also names the pools that its HAProxy serves, or still has connections for:
+ *
+ *	pools NAME ...
+ *
  * IPVS counts a refused handshake as an active connection for a minute, and so does a drain.
  */
 #include "agent/cluster/facts/facts.h"
@@ -27,6 +31,7 @@ struct direct_connections {
 	nsec_t (*renew)(void *userdata); /* Called before each count. Returns when its figures were taken. */
 	bool (*is_in_step)(void *userdata); /* Returns whether the pools obey all drains. */
 	uint32_t (*take)(void *userdata, const struct ip_addr *address, uint16_t port);
+	const char *(*pools)(void *userdata); /* Returns the names for the line "pools", each after a space. */
 	void *userdata;
 };
 
@@ -43,3 +48,6 @@ uint64_t remaining_count(
 	const struct remaining *r, const struct service_key *vip, const struct vip_backend *b);
 /* Returns whether every node has said that it obeys this drain, and has counted since. If not, only time can tell. */
 bool remaining_is_counted(const struct remaining *r, const struct drained *drain);
+/* Returns the names in a node's line "pools", each after a space; "" without one. `node` may be MAINTENANCE_SELF.
+ * Caller frees. */
+char *remaining_pools(const struct remaining *r, uint64_t node);

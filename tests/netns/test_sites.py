@@ -330,6 +330,31 @@ def test_a_drain_waits_for_requests_also_in_old_processes(sites):
             assert b" 200 " in s.recv(1000) and "1 connection left" in drain.result()
 
 
+@pytest.mark.long
+def test_a_drain_of_a_public_node_waits_for_its_websockets():
+    with Cluster(nodes=3) as cluster:
+        sites = world.Sites(cluster).start()
+        sites.add_public(cluster.nodes[2])
+        sites.run_app("web", 8080)
+        sites.expose("web:8080", SHOP)
+        drain = "drain", "--wait", sites.public.address
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            with sites.connect() as s:
+                s.sendall(f"GET /ws HTTP/1.1\r\nHost: {SHOP}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+                          f"Sec-WebSocket-Key: {22 * 'A'}==\r\n\r\n".encode())
+                assert b" 101 " in s.recv(999)
+                waiting = threads.submit(sites.vipctl, *drain)
+                wait_until(lambda: ":443 " not in sites.public.run("ss -ltn").stdout, "the pool has left", 40)
+                assert not concurrent.futures.wait([waiting], 5).done
+                said = sites.vipctl("drain", "--wait", "--cut-after=0s", node=sites.public)
+                assert "not cut: public" in said and "No connections are left" not in said
+                assert "may still have connections: public" in waiting.result()
+                sites.vipctl("drain", node=sites.public)
+                waiting = threads.submit(sites.vipctl, "drain", "--wait", node=sites.public)
+                assert not concurrent.futures.wait([waiting], 3).done
+            assert "No connections are left" in waiting.result()
+
+
 def served(sites, host):
     with sites.connect(host=host) as s:
         return ssl.DER_cert_to_PEM_cert(s.getpeercert(True))

@@ -257,17 +257,25 @@ static void show_left(json_object *drain)
 	fflush(stdout);
 }
 
-static void show_leaving(json_object *pools)
+static void show_pools(const char *heading, json_object *pools)
 {
 	for (size_t i = 0; i < get_length(pools); i++)
-		printf("%s%s", i ? ", " : "Pools that are still leaving: ",
+		printf("%s%s", i ? ", " : heading,
 			json_object_get_string(json_object_array_get_idx(pools, i)));
 	putchar('\n');
 	fflush(stdout);
 }
 
-static void show_end(json_object *silent)
+/* Returns whether pools that have left still have connections to wait for. No cut ends those, so the time of
+ * --cut-after ends the wait. */
+static bool awaits_pools(json_object *drain)
 {
+	return get_length(get(drain, "lingering_pools")) > 0 && seconds_of(drain, "cut_in") != 0;
+}
+
+static void show_end(json_object *drain)
+{
+	json_object *silent = get(drain, "not_answering"), *pools = get(drain, "lingering_pools");
 	size_t n = get_length(silent);
 
 	if (n > 0)
@@ -275,7 +283,10 @@ static void show_end(json_object *silent)
 		       "counted.\n",
 			json_object_get_string(json_object_array_get_idx(silent, 0)),
 			n > 1 ? " and other nodes" : "");
-	puts(n > 0 ? "The other nodes have no connections left." : "No connections are left.");
+	if (get_length(pools) > 0)
+		show_pools("The connections of these pools are not cut: ", pools);
+	else
+		puts(n > 0 ? "The other nodes have no connections left." : "No connections are left.");
 }
 
 /* Whether a host is silent, or has had no time to count since. *until is 0 at first. */
@@ -298,20 +309,25 @@ static bool awaits_count(const struct options *o, json_object *drain, nsec_t *un
 static int wait_until_idle(const struct options *o, json_object *what, json_object **drain)
 {
 	int64_t shown = -1;
-	bool pools_shown = o->json;
+	bool pools_shown = o->json, lingering_shown = o->json;
 	nsec_t counted = 0;
 	int status = 0;
 
 	while (awaits_count(o, *drain, &counted) || get_int(*drain, "connections") > 0 ||
 		is_used(*drain) || get_length(get(*drain, "leaving_pools")) > 0 ||
-		!drain_is_counted(o->socket, *drain)) {
+		awaits_pools(*drain) || !drain_is_counted(o->socket, *drain)) {
 		if (!o->json && get_int(*drain, "connections") != shown &&
 			get_int(*drain, "connections") > 0)
 			show_left(*drain);
 		shown = get_int(*drain, "connections");
 		if (!pools_shown && get_length(get(*drain, "leaving_pools")) > 0) {
-			show_leaving(get(*drain, "leaving_pools"));
+			show_pools("Pools that are still leaving: ", get(*drain, "leaving_pools"));
 			pools_shown = true;
+		}
+		if (!lingering_shown && awaits_pools(*drain)) {
+			show_pools("Pools that have left, and may still have connections: ",
+				get(*drain, "lingering_pools"));
+			lingering_shown = true;
 		}
 		drain_pause(*drain);
 		json_object_put(STEAL(*drain));
@@ -322,7 +338,7 @@ static int wait_until_idle(const struct options *o, json_object *what, json_obje
 			disarm_answer(*drain);
 	}
 	if (!o->json)
-		show_end(get(*drain, "not_answering"));
+		show_end(*drain);
 	return 0;
 }
 

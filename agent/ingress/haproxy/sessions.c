@@ -25,6 +25,7 @@ struct server {
 struct count {
 	size_t n;
 	struct server *list;
+	char *pools; /* See sessions_pools(). NULL stands for none. */
 	/* The count is complete: all processes have answered, or HAProxy does not run. */
 	bool whole;
 	nsec_t began;
@@ -58,14 +59,27 @@ static char *next_column(char **line)
 	return start;
 }
 
+/* Adds the pool of a backend, whose name is POOL.BACKEND, to c->pools. */
+static void add_pool(struct count *c, const char *backend)
+{
+	int n = (int)strcspn(backend, ".");
+	AUTO_FREE char *word = xasprintf(" %.*s ", n, backend);
+	AUTO_FREE char *known = xasprintf("%s ", str_or(c->pools, ""));
+
+	if (!backend[n] || strstr(known, word))
+		return;
+	free(c->pools);
+	c->pools = xasprintf("%s%.*s", known, n, backend);
+}
+
 /* Adds the server in a line of HAProxy's "show stat" to `c`, if it has sessions. That includes a server in maintenance
  * mode, which keeps its address. */
-static void count_server(char *line, struct count *c)
+static void count_server(char *line, bool is_old, struct count *c)
 {
 	struct server s = {0};
-	const char *address;
+	const char *backend = next_column(&line), *address;
 
-	for (int i = 0; i < COLUMN_ADDRESS && line; i++) {
+	for (int i = 1; i < COLUMN_ADDRESS && line; i++) {
 		const char *column = next_column(&line);
 
 		if (i == COLUMN_SESSIONS)
@@ -74,19 +88,21 @@ static void count_server(char *line, struct count *c)
 	address = next_column(&line);
 	if (s.n && address && endpoint_parse(address, &s.address, &s.port) == 0)
 		*ARRAY_ADD(c->list, c->n) = s;
+	if (address && (s.n || !is_old))
+		add_pool(c, backend);
 }
 
 /* Adds the sessions of one HAProxy process to `c`, and returns whether the process has answered. "-1 4" selects the
  * servers of all proxies, which takes 5 to 10 ms for 1,000 servers. The shorter "show servers conn" leaves out
  * connections in TCP mode. */
-static bool count_process(const char *master, long pid, struct count *c)
+static bool count_process(const char *master, long pid, bool is_old, struct count *c)
 {
 	AUTO_FREE char *question = xasprintf("@!%ld show stat -1 4 -1", pid);
 	AUTO_FREE char *answer = runtime_ask(master, question);
 	char *rest = answer, *line;
 
 	while ((line = strsep(&rest, "\n")))
-		count_server(line, c);
+		count_server(line, is_old, c);
 	return answer != NULL;
 }
 
@@ -95,6 +111,7 @@ static void *count_all(void *userdata)
 	struct sessions *s = userdata;
 	AUTO_FREE char *processes = runtime_ask(s->master, "show proc");
 	char *rest = processes, *line;
+	bool is_old = false;
 
 	/* During a reload, HAProxy's master process does not answer for a moment, so ask once more. */
 	if (!processes && errno != ENOENT) {
@@ -102,22 +119,34 @@ static void *count_all(void *userdata)
 		rest = processes = runtime_ask(s->master, "show proc");
 	}
 	s->fresh.whole = processes ? *processes != '\0' : errno == ENOENT || errno == ECONNREFUSED;
-	while ((line = strsep(&rest, "\n")))
+	while ((line = strsep(&rest, "\n"))) {
+		is_old |= str_starts_with(line, "# old workers");
 		if (*line != '#' && strstr(line, " worker "))
 			s->fresh.whole &=
-				count_process(s->master, strtol(line, NULL, 10), &s->fresh);
+				count_process(s->master, strtol(line, NULL, 10), is_old, &s->fresh);
+	}
 	return NULL;
 }
 
 /* ---- in the main loop ---- */
 
+static void count_done(struct count *c)
+{
+	free(c->list);
+	free(c->pools);
+	*c = (struct count){0};
+}
+
 /* Replaces the known count of sessions with the thread's new one, if that is complete. Otherwise the old count stays,
  * because a process that did not answer may still have sessions. */
 static void take_fresh(struct sessions *s)
 {
-	free(s->fresh.whole ? s->known.list : s->fresh.list);
-	if (s->fresh.whole)
-		s->known = s->fresh;
+	if (!s->fresh.whole) {
+		count_done(&s->fresh);
+		return;
+	}
+	count_done(&s->known);
+	s->known = s->fresh;
 	s->fresh = (struct count){0};
 }
 
@@ -133,7 +162,7 @@ nsec_t sessions_renew(struct sessions *s)
 		s->fresh.began = now_ns();
 		s->counting = pthread_create(&s->thread, NULL, count_all, s) == 0;
 	} else if (!s->counting) {
-		s->known.n = 0;
+		count_done(&s->known);
 		s->known.began = now_ns();
 	}
 	return s->known.began;
@@ -154,6 +183,11 @@ uint32_t sessions_take(struct sessions *s, const struct ip_addr *address, uint16
 	return n;
 }
 
+const char *sessions_pools(const struct sessions *s)
+{
+	return str_or(s->known.pools, "");
+}
+
 struct sessions *sessions_new(const char *master)
 {
 	struct sessions *s = xcalloc(1, sizeof(*s));
@@ -168,8 +202,8 @@ struct sessions *sessions_free(struct sessions *s)
 		return NULL;
 	if (s->counting)
 		pthread_join(s->thread, NULL);
-	free(s->known.list);
-	free(s->fresh.list);
+	count_done(&s->known);
+	count_done(&s->fresh);
 	free(s->master);
 	free(s);
 	return NULL;

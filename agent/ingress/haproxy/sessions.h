@@ -3,8 +3,6 @@
 /*
  * How many requests and connections this node's HAProxy has under way at each server, in all its processes. They pass no VIP, so
  * IPVS does not count them. A thread asks, so that the loop never waits for HAProxy.
- *
- * A drain does not wait for open WebSockets.
  */
 #include "agent/base/util.h"
 #include "ipvs/model.h"
@@ -21,3 +19,6 @@ nsec_t sessions_renew(struct sessions *s);
 /* Returns the number of a server's sessions. Further calls for that server return 0 until sessions_renew(), so a server
  * of several VIPs counts only once. */
 uint32_t sessions_take(struct sessions *s, const struct ip_addr *address, uint16_t port);
+/* Returns the pools that HAProxy serves, or for which an old process still has sessions at a server, such as a
+ * WebSocket. Each name follows a space. The text is valid until sessions_renew(). */
+const char *sessions_pools(const struct sessions *s);

@@ -110,7 +110,8 @@ static struct ip_addr address_of(const struct daemon *d, uint64_t node)
 	return n && n->n_addresses ? n->addresses[0] : (struct ip_addr){0};
 }
 
-static json_object *leaving_pools(const struct daemon *d, const struct reports *all, uint64_t node)
+static const struct node_report *report_of(
+	const struct daemon *d, const struct reports *all, uint64_t node)
 {
 	const struct node_report *r =
 		node == MAINTENANCE_SELF ? balancer_report(d->balancer) : NULL;
@@ -118,7 +119,22 @@ static json_object *leaving_pools(const struct daemon *d, const struct reports *
 	for (size_t i = 0; i < all->n && !r; i++)
 		if (all->list[i].node == node)
 			r = &all->list[i];
-	return r ? report_leaving(r) : json_object_new_array();
+	return r;
+}
+
+/* Adds the pools that are about to leave a drained node, and those that have left and still have connections there.
+ * `r` is the node's report, or NULL if the drain does not concern its pools. */
+static void put_pools(
+	json_object *o, const struct daemon *d, const struct node_report *r, uint64_t node)
+{
+	AUTO_FREE char *names = r ? remaining_pools(d->remaining, node) : NULL;
+	json_object *lingering = json_object_new_array();
+
+	for (char *rest = names, *name; (name = strsep(&rest, " "));)
+		if (*name && !report_pool(r, name).json)
+			json_object_array_add(lingering, json_object_new_string(name));
+	json_object_object_add(o, "leaving_pools", r ? report_leaving(r) : json_object_new_array());
+	json_object_object_add(o, "lingering_pools", lingering);
 }
 
 /* Returns the hosts whose vipd does not answer. Their kernels go on as before, and their connections are not counted. */
@@ -186,7 +202,7 @@ static void add_order(const struct daemon *d, const struct drained *order, json_
 		json_object_put(o);
 		return;
 	}
-	json_object_object_add(o, "leaving_pools", json_object_new_array());
+	put_pools(o, d, NULL, 0);
 	json_object_array_add(list, o);
 }
 
@@ -210,9 +226,8 @@ void view_drains(
 			if (l.list[k].lingers)
 				continue;
 			o = drained_view(d, &address, &l.list[k]);
-			json_object_object_add(o, "leaving_pools",
-				l.list[k].address.family ? json_object_new_array()
-							 : leaving_pools(d, &reports, node));
+			put_pools(o, d,
+				l.list[k].address.family ? NULL : report_of(d, &reports, node), node);
 			json_object_array_add(list, o);
 		}
 	}
