@@ -4,6 +4,8 @@ import collections
 import concurrent.futures
 import contextlib
 import json
+import os
+import re
 import signal
 import socket
 import time
@@ -316,6 +318,31 @@ def test_a_primary_that_is_withdrawn_loses_its_connections_to_the_next(own_site)
             time.sleep(0.3)
             away.rename(master)
             assert new.recv(1) == old.recv(1) == b""
+
+
+@pytest.mark.long
+def test_an_old_process_that_hangs_in_a_switchover_loses_its_connections_when_it_goes_on(own_site):
+    site, a, b = own_site, own_site.a, own_site.b
+    site.offer(a, "db:5432", "--primary", "--check=/usr/bin/true")
+    backends = [{"name": "db", "protocol": "TCP", "services": [{"vip": "db:5432"}]}]
+    create(site, "db", ports("TCP", db=86), backends)
+    site.wait(f"http://{a.address}:86/", a=1)
+    with connect_in(site.client.netns, (a.address, 86), PATIENCE) as old:
+        site.wait(f"http://{a.address}:86/", a=1)
+        pid = int(re.search(r"pid=(\d+)", a.run("ss -tnp state established sport = :86").stdout)[1])
+        site.vipctl("pool", "update", write(site, "db", ports("TCP", db=86) + ports("TCP", db=87), backends))
+        site.wait(f"http://{a.address}:87/", a=1)
+        wait_until(lambda: f"pid={pid}," not in a.run("ss -ltnp").stdout, "the old process has stopped listening")
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            for file in site.folder(a, "offers").glob("*db*"):
+                file.unlink()
+            site.offer(b, "db:5432", "--primary", "--check=/usr/bin/true")
+            site.wait(f"http://{a.address}:86/", b=1)
+            time.sleep(20)  # vipd waits 9 s for an answer, for the withdrawal and for the new primary
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        assert old.recv(1) == b""
 
 
 def test_the_cut_of_a_drain_ends_connections_through_a_pool(site):

@@ -4,10 +4,71 @@
 #include "agent/ingress/haproxy/cuts.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 
+#include "agent/base/array.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/runtime.h"
+
+#define MASTER_PID 0 /* This stands for the master process itself. */
+
+struct hung_process {
+	long pid;
+	int fd; /* The socket with the open question, or a negative errno. */
+};
+
+static int ping(const char *master, long pid)
+{
+	AUTO_FREE char *line = xasprintf("@!%ld " RUNTIME_PING, pid);
+
+	return runtime_begin(master, pid == MASTER_PID ? "show proc" : line);
+}
+
+static void add_hung(struct cuts_hung *hung, const char *master, long pid)
+{
+	*ARRAY_ADD(hung->list, hung->n) = (struct hung_process){pid, ping(master, pid)};
+}
+
+static bool is_hung(const struct cuts_hung *hung, long pid)
+{
+	for (size_t i = 0; i < hung->n; i++)
+		if (hung->list[i].pid == pid)
+			return true;
+	return false;
+}
+
+/* EAGAIN means that the master's queue of connections is full, so the question is still to be asked. */
+static bool still_hangs(struct hung_process *p, const char *master)
+{
+	if (p->fd == -EAGAIN)
+		p->fd = ping(master, p->pid);
+	if (p->fd < 0)
+		return p->fd == -EAGAIN;
+	return poll(&(struct pollfd){p->fd, POLLIN}, 1, 0) <= 0;
+}
+
+bool cuts_hung_have_woken(struct cuts_hung *hung, const char *master)
+{
+	size_t n_before = hung->n;
+
+	hung->n = 0;
+	for (size_t i = 0; i < n_before; i++)
+		if (still_hangs(&hung->list[i], master))
+			hung->list[hung->n++] = hung->list[i];
+		else if (hung->list[i].fd >= 0)
+			close(hung->list[i].fd);
+	return hung->n < n_before;
+}
+
+void cuts_hung_done(struct cuts_hung *hung)
+{
+	for (size_t i = 0; i < hung->n; i++)
+		if (hung->list[i].fd >= 0)
+			close(hung->list[i].fd);
+	free(hung->list);
+	*hung = (struct cuts_hung){0};
+}
 
 static char *ask_process(const char *master, long pid, const char *question)
 {
@@ -51,8 +112,8 @@ static bool end_sessions(const char *master, long pid, const char *plan)
 /* Ends the sessions that one old HAProxy process has with servers that clients must leave. A server's name can stand
  * for another address in each process, so the process is asked for its own list. Returns false if the caller should try
  * again. */
-static bool cut_in_process(
-	const char *master, long pid, const struct slots *wanted, const struct slot_group *dead)
+static bool cut_in_process(const char *master, long pid, const struct slots *wanted,
+	const struct slot_group *dead, struct cuts_hung *hung)
 {
 	AUTO_FREE char *state = ask_process(master, pid, "show servers state");
 	bool hangs = !state && errno == EAGAIN;
@@ -60,20 +121,34 @@ static bool cut_in_process(
 	AUTO_FREE char *plan = have ? slots_plan_cuts(have, wanted, dead) : NULL;
 
 	slots_free(have);
+	if (hangs)
+		add_hung(hung, master, pid);
 	if (!plan)
 		return hangs;
 	return !*plan || end_sessions(master, pid, plan);
 }
 
-bool cuts_in_old_processes(
-	const char *master, const struct slots *wanted, const struct slot_group *dead)
+bool cuts_in_old_processes(const char *master, const struct slots *wanted,
+	const struct slot_group *dead, struct cuts_hung *hung)
 {
-	AUTO_FREE char *processes = runtime_ask(master, "show proc");
-	bool done = processes ? *processes != '\0' : errno == EAGAIN;
-	char *rest = processes ? strstr(processes, "# old workers") : NULL, *line;
+	AUTO_FREE char *processes = NULL;
+	char *rest, *line;
+	bool done;
 
-	while ((line = strsep(&rest, "\n")))
-		if (strstr(line, " worker "))
-			done &= cut_in_process(master, strtol(line, NULL, 10), wanted, dead);
+	if (is_hung(hung, MASTER_PID))
+		return true;
+	processes = runtime_ask(master, "show proc");
+	if (!processes && errno == EAGAIN) {
+		add_hung(hung, master, MASTER_PID);
+		return true;
+	}
+	done = processes && *processes;
+	rest = processes ? strstr(processes, "# old workers") : NULL;
+	while ((line = strsep(&rest, "\n"))) {
+		long pid = strtol(line, NULL, 10);
+
+		if (strstr(line, " worker ") && !is_hung(hung, pid))
+			done &= cut_in_process(master, pid, wanted, dead, hung);
+	}
 	return done;
 }

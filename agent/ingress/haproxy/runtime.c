@@ -99,16 +99,18 @@ static bool send_line(int fd, const char *socket, const char *line)
 	return send_all(fd, line, strlen(line)) && send_all(fd, "\n", 1);
 }
 
-int runtime_ping(const char *socket)
+int runtime_begin(const char *socket, const char *line)
 {
-	static const char question[] = "show cli level\n";
 	int fd = connect_to(socket, SOCK_NONBLOCK, PATIENCE_S);
 
-	if (fd >= 0) {
-		log_commands(socket, question);
-		(void)send_all(fd, question, strlen(question));
-	}
+	if (fd >= 0)
+		(void)send_line(fd, socket, line);
 	return fd;
+}
+
+int runtime_ping(const char *socket)
+{
+	return runtime_begin(socket, RUNTIME_PING);
 }
 
 /* Until the other side closes. */

@@ -12,7 +12,10 @@ char *runtime_ask_briefly(const char *socket, const char *line);
 char *runtime_glance(const char *socket, const char *line);
 /* Whether HAProxy is known to have ended. One that is only slow still has its socket. Does not wait. */
 bool runtime_has_ended(const char *socket);
-/* Asks a question with a short answer, and does not wait. A non-blocking socket for the answer, or a negative errno. */
+/* Asks a question, and does not wait. Returns a non-blocking socket for the answer, or a negative errno. */
+int runtime_begin(const char *socket, const char *line);
+/* Does the same with RUNTIME_PING, which has a short answer. */
+#define RUNTIME_PING "show cli level"
 int runtime_ping(const char *socket);
 /* Sends commands, one a line, that need no answer. 0 or a negative errno. */
 int runtime_tell(const char *socket, const char *commands);
