@@ -100,7 +100,8 @@ static struct placement decide(const struct round *round, struct instance *i, co
 		.isolation = isolation_of(round, i, p),
 		.pause = MIN(HEALTH_PAUSE, liveness_dead_confirm(in.liveness)),
 		.in_force = i && i->text && !i->leave_at,
-		.has_unreached = i && i->faults.unreached};
+		.has_unreached = i && i->faults.unreached,
+		.is_undrained_alone = b->was_drained_alone && !in.self.drained};
 	AUTO_FREE struct candidate *list = candidates_list(&in, p, &view.n);
 	struct holder_memory before;
 	struct placement place;
@@ -250,6 +251,8 @@ void balancer_place(struct balancer *b)
 	struct round round = {b, pools_reports(b->facts),
 		{b->cluster, b->facts, b->node, balancer_role(b->config)}};
 
+	b->was_drained_alone = balancer_sight(b) == SIGHT_ALONE &&
+			       (b->was_drained_alone || balancer_is_drained(b));
 	if (has_pool_with_address(b) &&
 		stranded_is_apart(&round.stranded, *b->config->address_command))
 		round.tasks = balancer_find_tasks(b);

@@ -57,6 +57,8 @@ struct balancer {
 	nsec_t doubts_since;
 	/* When this node can expect to have the other nodes' reports again, after it was cut off. */
 	nsec_t caught_up_at;
+	/* This node reaches no other node, and has been drained at some time since it lost them. */
+	bool was_drained_alone;
 	/* When the rate limit allows the next reload of HAProxy. A few reloads may come earlier, as a burst. */
 	nsec_t reload_at;
 	/* When a job is next to compare all of HAProxy's state with the wanted one. */

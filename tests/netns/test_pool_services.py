@@ -14,6 +14,7 @@ import pytest
 from cluster import PATIENCE, VIPCTL, Cluster, wait_until
 from port import connect_in
 from public import ask_haproxy, make_autocert, start_haproxy
+from sites import SHOP, Sites
 from timing import unless_stalled
 from web_server import web_server
 
@@ -506,3 +507,23 @@ def test_a_drain_waits_for_the_pools_that_leave(site):
     assert "Pools that are still leaving: " in said and "expose-10-0-0-102" in said
     assert ":92 " not in site.a.run("ss -ltn").stdout
     site.vipctl("undrain")
+
+
+@pytest.mark.long
+def test_the_last_node_starts_its_pool_after_an_undrain():
+    with Cluster(nodes=3) as cluster:
+        sites = Sites(cluster).start()
+        last, other = sites.public, sites.add_public(cluster.nodes[2]).public
+
+        def runs():
+            return ":443 " in last.run("ss -ltn").stdout
+        sites.run_app("web", 8080)
+        sites.expose("web:8080", SHOP)
+        sites.vipctl("drain", "--wait", node=last)
+        assert not runs()
+        for node in other, sites.private:
+            cluster.cut(node)
+        wait_until(lambda: "this node is cut off" in last.vipd.output(), "it has lost all others")
+        assert not runs()
+        sites.vipctl("undrain", node=last)
+        wait_until(runs, "the pool runs")

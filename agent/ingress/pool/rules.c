@@ -592,7 +592,8 @@ static void place_pool(struct deciding *d)
 
 /* Decides for a node that does not know the state of the others: it keeps the pool and the address if it has them. A
  * node that reaches nobody may be the last one alive, so it also takes the address if no machine on the local network
- * answers for it. */
+ * answers for it. It starts a pool only after an undrain. If each node that is cut off for a moment started one, the
+ * pool could stay there, and leave the node that DNS leads to. */
 static struct placement decide_blind(const struct pool_view *v)
 {
 	const struct candidate *self = &v->list[0];
@@ -601,7 +602,7 @@ static struct placement decide_blind(const struct pool_view *v)
 	enum node_rank rank = self->holds_address ? rank_if_near(self) : reported_rank(self);
 	bool may_be_last = v->sight == SIGHT_ALONE && !v->floats;
 
-	return (struct placement){.runs_here = v->in_force,
+	return (struct placement){.runs_here = v->in_force || (v->is_undrained_alone && v->count),
 		.address =
 			v->has_address && rank != RANK_NONE && (self->holds_address || may_be_last),
 		.wait = {.pause = self->holds_address ? 0 : MAX(v->pause, ADDRESS_HEARD),

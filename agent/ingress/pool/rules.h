@@ -211,6 +211,8 @@ struct pool_view {
 	const struct candidate *list; /* The `n` candidates. This node comes first, and is up. */
 	/* This node's HAProxy has long got no connection to a server that works (haproxy/unreached.h). */
 	bool has_unreached;
+	/* This node reaches no other node, and its drain has ended since it lost them. */
+	bool is_undrained_alone;
 };
 
 /* What the rules remember about a pool from one decision to the next. Initialize it with zeros. */
