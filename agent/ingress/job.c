@@ -331,6 +331,7 @@ static void find_faults(struct job *j)
 			i->copies = own_certificates_copies(&j->settings, p, &i->faults);
 			i->sites = own_certificates_of_sites(
 				&j->settings, p, j->tasks, &i->other_sites_valid);
+			own_certificates_mark_fitting(&j->settings, p, &i->faults, i->sites);
 			i->n_old_processes = n_old;
 		}
 		pool_free(p);

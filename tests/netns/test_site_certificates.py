@@ -48,19 +48,19 @@ def serve(sites, action, files):
     sites.vipctl("pool", action, document, status=None)
 
 
-def served(sites, host):
+def served(sites, host, port=443):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     with contextlib.suppress(OSError):
         with inside(sites.client.netns):
-            plain = socket.create_connection((sites.public.address, 443), 20)
+            plain = socket.create_connection((sites.public.address, port), 20)
         with context.wrap_socket(plain, server_hostname=host) as s:
             return ssl.DER_cert_to_PEM_cert(s.getpeercert(True))
 
 
-def wait_served(sites, expected):
+def wait_served(sites, expected, port=443):
     def is_right():
-        assert [host for host in expected if served(sites, host) != expected[host]] == []
+        assert [host for host in expected if served(sites, host, port) != expected[host]] == []
         return True
     wait_until(is_right, "each name has its certificate", 60, 0.2)
 
@@ -126,3 +126,79 @@ def test_a_renewal_must_keep_its_chain(sites):
     [(file, why)] = wait_until(lambda: reported(sites, "unfit"), "the file is reported").items()
     assert file.endswith(lost) and "full chain" in why
     wait_served(sites, {lost: put(sites, lost, lost, signer=middle, chain=middle.root)})
+
+
+def set_other_pool(sites, action, host, frontend=(), **more):
+    """The pool `other` serves `host` at port 444."""
+    link = {"map": [{"hostEq": host, "backend": "web"}]}
+    document = sites.cluster.dir / "other.json"
+    document.write_text(json.dumps({"name": "other", **more, "haproxy": {
+        "frontends": [{"bindPort": 444, "protocol": "HTTPS", "linkBackend": link, **dict(frontend)}],
+        "backends": [{"name": "web"}]}}))
+    sites.vipctl("pool", action, document, status=None)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("defaults", ["AUTO", "SITE"])
+def test_one_pool_has_a_file_for_a_name_and_another_orders_one(sites, defaults):
+    host = "both.example.org"
+    own, ordered = put(sites, "own.pem", host, by_rsa=True), sites.signer.plant(sites.folder, host)
+    set_other_pool(sites, "create", host, defaults=defaults)
+    wait_served(sites, {host: ordered}, 444)
+    serve(sites, "create", {host: "own.pem"})
+    wait_served(sites, {host: own})
+    assert served(sites, host, 444) == ordered
+
+    def fingerprints():
+        return {p["name"]: p["instances"][0]["sites"][host]["sha256"] for p in sites.public.api("/v1/pools")}
+    expected = {name: hashlib.sha256(ssl.PEM_cert_to_DER_cert(c)).hexdigest()[:16]
+                for name, c in [("public", own), ("other", ordered)]}
+    wait_until(lambda: fingerprints() == expected, "the reports agree")
+    [old] = (sites.folder / "unused").iterdir()
+    renewed = sites.signer.plant(sites.folder, host, until=2 * DAY)
+    old.unlink()
+    wait_served(sites, {host: renewed}, 444)
+    assert served(sites, host) == own
+    sites.vipctl("pool", "delete", "public")
+    wait_until(lambda: [f.parent.name for f in sites.folder.glob(f"*/{host}_*")] == ["certificates"],
+               "the copy is gone", 60)
+    wait_served(sites, {host: renewed}, 444)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("n_before", [0, 10], ids=["in the line", "in a list"])
+def test_no_reload_serves_a_listed_file_that_is_unfit(sites, n_before):
+    middle, host = Signer("middle", sites.signer), "lost.example.org"
+    files = [*(f"{i}.example.org" for i in range(n_before)), host]
+    good = [put(sites, file, file, signer=middle, chain=middle.root) for file in files][-1]
+    set_other_pool(sites, "create", host, {"certificates": [f"$SECRETS/{file}" for file in files]})
+    wait_served(sites, {host: good}, 444)
+    for name, words, times in ("a.example.com", "full chain", ()), ("b.example.com", "expired", (-2 * DAY, -DAY)):
+        put(sites, host, host, *times, signer=middle)
+        wait_until(lambda words=words: words in str(reported(sites, "unfit")), "the file is reported")
+        new = put(sites, name, name)
+        serve(sites, "update" if times else "create", {name: name})
+        wait_served(sites, {name: new})
+        assert served(sites, host, 444) == good
+    wait_served(sites, {host: put(sites, host, host, signer=middle, chain=middle.root)}, 444)
+    assert "listed-other" not in "".join(f.read_text() for f in sites.folder.glob("config/*.cfg"))
+
+
+@pytest.mark.long
+def test_a_shared_file_is_a_fault_only_of_the_site_that_it_does_not_fit(sites):
+    fits, stranger = "fits.example.org", "stranger.example.org"
+    put(sites, "one.pem", fits)
+    sites.run_app("web", 8080)
+
+    def expose(host, status):
+        return sites.vipctl("expose", "web:8080", "--https", host, "--certificate=one.pem", status=status)
+
+    def standings():
+        return {s["site"]: s["standing"] for s in sites.public.status()["sites"]["list"]}
+    expose(fits, 0)
+    assert f"it is not for {stranger}" in expose(stranger, 1)
+    expose(fits, 0)
+    assert "it is not for" not in sites.vipctl("why", f"https://{fits}", status=None)
+    assert "it is not for" in sites.vipctl("why", f"https://{stranger}", status=1)
+    # The stranger is not down, because this node's own certificate is not self-signed.
+    wait_until(lambda: standings() == {fits: "ok", stranger: "degraded"}, "only one site has a fault")

@@ -107,8 +107,8 @@ int folder_write_lists(
 		r = -errno;
 	for (size_t i = 0; i < pool->haproxy->n_frontends && r == 0; i++) {
 		AUTO_FREE char *name = NULL;
-		AUTO_FREE char *list =
-			haproxy_certificate_list(settings, &pool->haproxy->frontends[i], &name);
+		AUTO_FREE char *list = haproxy_certificate_list(
+			settings, pool, &pool->haproxy->frontends[i], &name);
 
 		if (list)
 			r = write_list(settings, name, list);

@@ -34,7 +34,7 @@
 struct own {
 	const char *name; /* The name has the form "$SECRETS/FILE". */
 	enum {
-		/* A frontend lists the file. HAProxy reads the original, not vipd's copy. */
+		/* A frontend lists the file. HAProxy reads the original, unless that is unfit. */
 		OWN_LISTED,
 		OWN_SITE,
 		OWN_AUTHORITY,
@@ -85,7 +85,7 @@ static char *copy_of(
 		return haproxy_authority_path(settings, p, own->name);
 	if (own->kind == OWN_SITE)
 		return xasprintf("%s/%s.pem", sites, file);
-	return xasprintf("%s/listed-%s/%s.pem", settings->folder, p->name, file);
+	return haproxy_listed_path(settings, p, own->name);
 }
 
 static char *read_text(const char *path, char **ret_error)
@@ -241,6 +241,25 @@ static char *next_authority(
 	return old ? NULL : file_content(settings->certificate);
 }
 
+/* Tells HAProxy's configuration whether to name the copy of a listed file. Otherwise a reload for any other reason
+ * would serve a certificate that vipd has not taken. A half-written file changes nothing. */
+static void mark_copy(const struct haproxy_settings *settings, const struct own *own,
+	const char *copy, const char *temporary)
+{
+	AUTO_FREE char *path = path_of(settings, own), *error = NULL;
+	AUTO_FREE char *text = read_with_key(path, &error), *taken = file_content(copy);
+	AUTO_FREE char *mark = xasprintf("%s" HAPROXY_USE_COPY, copy);
+	struct validity v;
+
+	if (!text || !taken)
+		return;
+	if (str_equal(text, taken))
+		(void)unlink(mark);
+	else if (access(mark, F_OK) < 0 && !certificate_examine(text, NULL, &v) &&
+		 is_valid_now(taken, NULL))
+		(void)state_write(mark, temporary, "\n");
+}
+
 static void take_one(
 	const struct haproxy_settings *settings, const struct pool *p, const struct own *own)
 {
@@ -255,6 +274,8 @@ static void take_one(
 		text = next_certificate(settings, p, own, old, temporary);
 	if (text && *text && state_make_folder(folder, 0700) == 0)
 		(void)state_write(copy, temporary, text);
+	if (own->kind == OWN_LISTED)
+		mark_copy(settings, own, copy, temporary);
 }
 
 /* ---- the folders ---- */
@@ -312,13 +333,9 @@ static char *host_of_ordered(const char *path, bool *ret_is_valid)
 	return host;
 }
 
-/* Returns an object whose keys are the hosts that have a valid ACME certificate in HAProxy's folder. The caller
- * releases it. */
-static json_object *list_ordered(const struct haproxy_settings *settings)
+static void add_ordered(const char *folder, json_object *hosts)
 {
-	json_object *hosts = json_object_new_object();
-	glob_t files = settings->certificates ? find_files(settings->certificates, "*.pem", 0)
-					      : (glob_t){0};
+	glob_t files = find_files(folder, "*.pem", 0);
 
 	for (size_t i = 0; i < files.gl_pathc; i++) {
 		bool is_valid;
@@ -328,6 +345,19 @@ static json_object *list_ordered(const struct haproxy_settings *settings)
 			json_object_object_add(hosts, host, NULL);
 	}
 	globfree(&files);
+}
+
+/* Returns an object whose keys are the hosts for which the pool has a valid ACME certificate. The caller releases
+ * it. */
+static json_object *list_ordered(const struct haproxy_settings *settings, const struct pool *p)
+{
+	AUTO_FREE char *copies = haproxy_ordered_copies(settings, p);
+	json_object *hosts = json_object_new_object();
+
+	if (settings->certificates) {
+		add_ordered(settings->certificates, hosts);
+		add_ordered(copies, hosts);
+	}
 	return hosts;
 }
 
@@ -372,10 +402,10 @@ static bool write_list(const char *path, const char *text)
 	return str_equal(old, text) || state_write(path, temporary, text) == 0;
 }
 
-static void update_list(
-	const struct haproxy_settings *settings, const struct pool *p, json_object *ordered)
+static void update_list(const struct haproxy_settings *settings, const struct pool *p)
 {
-	AUTO_JSON json_object *copies = read_copies(settings, p);
+	AUTO_JSON json_object *copies = read_copies(settings, p),
+			      *ordered = list_ordered(settings, p);
 	AUTO_FREE char *text = crt_list_format(settings, p, copies, ordered, time(NULL));
 	AUTO_FREE char *path = list_path(settings, p);
 
@@ -390,22 +420,26 @@ static void remove_copy(const char *copy)
 		xasprintf("%.*s" HAPROXY_CRT_LIST, (int)(strrchr(copy, '/') - copy), copy);
 	AUTO_FREE char *list = file_content(path);
 	AUTO_FREE char *rest = list ? crt_list_without(list, copy) : NULL;
+	AUTO_FREE char *mark = xasprintf("%s" HAPROXY_USE_COPY, copy);
 
+	(void)unlink(mark);
 	if (rest ? write_list(path, rest) : errno == ENOENT)
 		(void)unlink(copy);
 }
 
 /* Returns whether the file `copy`, which the pool no longer names, is still the only valid certificate for one of the
  * pool's hosts. */
-static bool is_needed(const struct haproxy_settings *settings, const struct pool *p,
-	const char *copy, json_object *ordered)
+static bool is_needed(
+	const struct haproxy_settings *settings, const struct pool *p, const char *copy)
 {
 	const struct pool_haproxy *h = p->haproxy;
 	AUTO_FREE char *sites = haproxy_site_certificates(settings, p), *text = file_content(copy);
 	AUTO_FREE char *here = xasprintf("%s%s", sites, strrchr(copy, '/'));
+	AUTO_JSON json_object *ordered = NULL;
 
 	if (!text || strcmp(here, copy) != 0)
 		return false;
+	ordered = list_ordered(settings, p);
 	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
 		for (size_t i = 0; pool_ends_tls(f) && i < f->link->n_routes; i++) {
 			const char *host = f->link->routes[i].host_eq;
@@ -417,8 +451,8 @@ static bool is_needed(const struct haproxy_settings *settings, const struct pool
 	return false;
 }
 
-static void remove_others(const struct haproxy_settings *settings, const struct pool *const *pools,
-	size_t n, json_object *ordered)
+static void remove_others(
+	const struct haproxy_settings *settings, const struct pool *const *pools, size_t n)
 {
 	glob_t copies = find_files(settings->folder, "{sites,listed,trusted}-*/*.pem", GLOB_BRACE);
 
@@ -426,7 +460,7 @@ static void remove_others(const struct haproxy_settings *settings, const struct 
 		bool stays = is_named(settings, pools, n, copies.gl_pathv[i]);
 
 		for (size_t k = 0; k < n && !stays; k++)
-			stays = is_needed(settings, pools[k], copies.gl_pathv[i], ordered);
+			stays = is_needed(settings, pools[k], copies.gl_pathv[i]);
 		if (!stays)
 			remove_copy(copies.gl_pathv[i]);
 	}
@@ -497,6 +531,48 @@ static void move_ordered(const struct haproxy_settings *settings, const struct d
 	globfree(&files);
 }
 
+/* Copies the ACME certificate at `path` into the pool's own folder, and adds the copy's path to `kept`. */
+static void copy_ordered(const struct haproxy_settings *settings, const struct pool *p,
+	const char *path, json_object *kept)
+{
+	AUTO_FREE char *folder = haproxy_ordered_copies(settings, p);
+	AUTO_FREE char *copy = xasprintf("%s%s", folder, strrchr(path, '/'));
+	AUTO_FREE char *text = file_content(path), *old = file_content(copy);
+	AUTO_FREE char *temporary = xasprintf("%s/certificate.new", settings->folder);
+
+	if (text && !str_equal(text, old) && state_make_folder(folder, 0700) == 0)
+		(void)state_write(copy, temporary, text);
+	json_object_object_add(kept, copy, NULL);
+}
+
+/* An ACME certificate leaves HAProxy's folder for the sake of one pool, but other pools may still want it. Gives these
+ * a copy, and deletes all other such copies. Their folders stay, because HAProxy's configuration names them. */
+static void update_ordered_copies(const struct haproxy_settings *settings, const struct demand *d)
+{
+	AUTO_FREE char *aside = xasprintf("%s" CERTIFICATES_UNUSED, settings->folder);
+	AUTO_JSON json_object *kept = json_object_new_object();
+	glob_t files = find_files(aside, "*.pem", 0), copies;
+
+	for (size_t i = 0; i < files.gl_pathc; i++) {
+		bool is_valid;
+		AUTO_FREE char *host = host_of_ordered(files.gl_pathv[i], &is_valid);
+
+		for (size_t k = 0; is_valid && k < d->n; k++) {
+			json_object *wanted = json_object_array_get_idx(d->wanted, k);
+
+			if (json_object_object_get_ex(wanted, host, NULL) &&
+				!has_own(settings, &d->pools[k], 1, host))
+				copy_ordered(settings, d->pools[k], files.gl_pathv[i], kept);
+		}
+	}
+	globfree(&files);
+	copies = find_files(settings->folder, "ordered-*/*.pem", 0);
+	for (size_t i = 0; i < copies.gl_pathc; i++)
+		if (!json_object_object_get_ex(kept, copies.gl_pathv[i], NULL))
+			(void)unlink(copies.gl_pathv[i]);
+	globfree(&copies);
+}
+
 static void sort_ordered(const struct haproxy_settings *settings, const struct pool *const *pools,
 	size_t n, const struct slots *tasks)
 {
@@ -509,6 +585,7 @@ static void sort_ordered(const struct haproxy_settings *settings, const struct p
 	}
 	move_ordered(settings, &d, false);
 	move_ordered(settings, &d, true);
+	update_ordered_copies(settings, &d);
 }
 
 /* ---- updating all copies ---- */
@@ -516,8 +593,6 @@ static void sort_ordered(const struct haproxy_settings *settings, const struct p
 void own_certificates_take(const struct haproxy_settings *settings, const struct pool *const *pools,
 	size_t n, const struct slots *tasks)
 {
-	AUTO_JSON json_object *ordered = NULL;
-
 	for (size_t i = 0; i < n; i++) {
 		size_t n_own;
 		AUTO_FREE struct own *list = list_own(pools[i], &n_own);
@@ -527,17 +602,16 @@ void own_certificates_take(const struct haproxy_settings *settings, const struct
 	}
 	if (settings->certificates)
 		sort_ordered(settings, pools, n, tasks);
-	ordered = list_ordered(settings);
-	remove_others(settings, pools, n, ordered);
+	remove_others(settings, pools, n);
 	for (size_t i = 0; i < n; i++)
 		if (uses_list(settings, pools[i]))
-			update_list(settings, pools[i], ordered);
+			update_list(settings, pools[i]);
 }
 
 uint64_t own_certificates_checksum(const struct haproxy_settings *settings, const struct pool *p)
 {
-	AUTO_FREE char *pattern =
-		xasprintf("{sites,listed,trusted}-%s{/*.pem," HAPROXY_CRT_LIST "}", p->name);
+	AUTO_FREE char *pattern = xasprintf(
+		"{sites,listed,trusted,ordered}-%s{/*.pem," HAPROXY_CRT_LIST "}", p->name);
 	glob_t copies = find_files(settings->folder, pattern, GLOB_BRACE);
 	uint64_t sum = CHECKSUM_START;
 
@@ -643,6 +717,40 @@ void own_certificates_report(
 	}
 }
 
+/* Returns whether the host's own file is in use as it is now, and has no flaw that concerns this host. */
+static bool file_fits(
+	const struct haproxy_settings *settings, const struct pool *p, const char *host)
+{
+	const struct own own = {pool_site_certificate(p, host), OWN_SITE};
+	AUTO_FREE char *path = NULL, *copy = NULL, *text = NULL, *taken = NULL, *flaw = NULL;
+
+	if (!own.name)
+		return false;
+	path = path_of(settings, &own);
+	copy = copy_of(settings, p, &own);
+	text = read_with_key(path, &flaw);
+	taken = file_content(copy);
+	if (!text || !str_equal(text, taken) || !is_valid_now(text, host))
+		return false;
+	flaw = certificate_check_chain(text, time(NULL));
+	return !flaw;
+}
+
+void own_certificates_mark_fitting(const struct haproxy_settings *settings, const struct pool *p,
+	const struct pool_faults *faults, json_object *sites)
+{
+	json_object_object_foreach(sites, host, found)
+	{
+		struct site_certificate c = site_certificate_read(found);
+
+		c.file_fits = found &&
+			      pool_faults_of_file(faults, pool_site_certificate(p, host)) &&
+			      file_fits(settings, p, host);
+		if (c.file_fits)
+			json_object_object_add(sites, host, site_certificate_write(&c));
+	}
+}
+
 /* Returns whether vipd has a usable copy of the operator's file. `is_fit` says that the original has no flaw. It has
  * then replaced the copy, which needs no second examination. */
 static bool has_usable_copy(const struct haproxy_settings *settings, const struct pool *p,
@@ -705,6 +813,16 @@ static void index_folder(const char *folder, json_object *hosts, json_object *in
 	globfree(&files);
 }
 
+static void index_ordered(const struct haproxy_settings *settings, const struct pool *p,
+	json_object *hosts, json_object *index)
+{
+	AUTO_FREE char *copies =
+		settings->certificates ? haproxy_ordered_copies(settings, p) : NULL;
+
+	index_folder(settings->certificates, hosts, index);
+	index_folder(copies, hosts, index);
+}
+
 /* Adds the certificate in the file `path` to `index` under `name` only, whatever names the certificate has. */
 static void index_as(const char *path, const char *name, json_object *index)
 {
@@ -738,7 +856,7 @@ static json_object *index_frontend(const struct haproxy_settings *settings, cons
 
 	if (haproxy_has_crt_list(settings, p, f)) {
 		index_list(settings, p, hosts, index);
-		index_folder(settings->certificates, hosts, index);
+		index_ordered(settings, p, hosts, index);
 		return index;
 	}
 	for (size_t i = 0; i < (f->n_certificates ?: 1); i++)
@@ -750,7 +868,7 @@ static json_object *index_frontend(const struct haproxy_settings *settings, cons
 			index_file(access(copy, F_OK) == 0 ? copy : path, index);
 		} else {
 			index_file(settings->certificate, index);
-			index_folder(settings->certificates, hosts, index);
+			index_ordered(settings, p, hosts, index);
 		}
 	index_folder(sites, NULL, index);
 	return index;
@@ -770,7 +888,7 @@ static void add_trusted(const struct haproxy_settings *settings, const struct po
 	const struct pool_frontend *f, json_object *hosts, json_object *trusted)
 {
 	AUTO_JSON json_object *ordered =
-		pool_has_own_certificate(f) ? list_ordered(settings) : NULL;
+		pool_has_own_certificate(f) ? list_ordered(settings, p) : NULL;
 	AUTO_JSON json_object *others = json_object_new_object(), *index = NULL;
 
 	json_object_object_foreach(hosts, host, unused)

@@ -164,7 +164,8 @@ struct site_certificate site_certificate_read(json_object *json)
 	return (struct site_certificate){.issuer = read_text(json, "issuer"),
 		.expires = json_object_get_int64(read_member(json, "expires", json_type_int)),
 		.sha256 = read_text(json, "sha256"),
-		.redirects = read_flag(json, "redirects")};
+		.redirects = read_flag(json, "redirects"),
+		.file_fits = read_flag(json, "file_fits")};
 }
 
 struct server_errors server_errors_read(json_object *json)
@@ -351,18 +352,26 @@ bool pool_report_covers_site(const struct pool_report *p, const char *host)
 	return covers_all_sites(p) || json_object_object_get_ex(p->sites, host, NULL);
 }
 
-const char *pool_report_lack(const struct pool_report *p, const char *file)
+const char *pool_faults_of_file(const struct pool_faults *faults, const char *file)
 {
-	json_object *unfit = p->faults.unfit;
-
-	if (!file || !unfit || !copies_lack(p->copies, file))
+	if (!file || !faults->unfit)
 		return NULL;
-	json_object_object_foreach(unfit, path, why)
+	json_object_object_foreach(faults->unfit, path, why)
 	{
 		if (str_ends_with(path, strchrnul(file, '/')))
 			return json_object_get_string(why);
 	}
 	return NULL;
+}
+
+bool pool_report_file_fits(const struct pool_report *p, const char *host)
+{
+	return site_certificate_read(json_object_object_get(p->sites, host)).file_fits;
+}
+
+const char *pool_report_lack(const struct pool_report *p, const char *file)
+{
+	return file && copies_lack(p->copies, file) ? pool_faults_of_file(&p->faults, file) : NULL;
 }
 
 /* ---- collecting faults ---- */
@@ -463,6 +472,7 @@ json_object *site_certificate_write(const struct site_certificate *c)
 	json_object_object_add(o, "expires", json_object_new_int64(c->expires));
 	write_text(o, "sha256", c->sha256);
 	write_flag(o, "redirects", c->redirects);
+	write_flag(o, "file_fits", c->file_fits);
 	return o;
 }
 

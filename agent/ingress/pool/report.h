@@ -85,6 +85,8 @@ struct site_certificate {
 	const char *sha256;
 	/* The name comes from vipd.host, and the node sends its clients to HTTPS. */
 	bool redirects;
+	/* The name's own file is reported as `unfit`, but only because it is not for another site that uses it. */
+	bool file_fits;
 };
 /* Reads a value of the map pool_report.sites. `json` may be NULL, and must outlive the result. */
 struct site_certificate site_certificate_read(json_object *json);
@@ -183,6 +185,10 @@ char *pool_report_outage(const struct pool_report *p, const char *node);
 /* Returns whether the report tells the state of the certificate for this host name with TLS. */
 bool pool_report_covers_site(const struct pool_report *p, const char *host);
 
+/* Returns what `unfit` says about "$SECRETS/FILE". Returns NULL if it says nothing, or if `file` is NULL. */
+const char *pool_faults_of_file(const struct pool_faults *faults, const char *file);
+/* Returns whether the certificate file of the site `host` is good for that site, although it is reported as unfit. */
+bool pool_report_file_fits(const struct pool_report *p, const char *host);
 /* Returns why the node has no usable copy of "$SECRETS/FILE". Returns NULL if it has one, if it does not say, or if
  * `file` is NULL. */
 const char *pool_report_lack(const struct pool_report *p, const char *file);

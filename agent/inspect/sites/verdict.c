@@ -77,29 +77,14 @@ static struct fault sum_of(struct parts s)
 
 /* ---- one node ---- */
 
-/* Returns why the node cannot use the certificate file that is configured for the site. Returns NULL if it can, or
- * if the site has no such file. */
-static const char *flaw_of_file(const struct site_node *n, const struct site *site)
-{
-	json_object *unfit = n->report.faults.unfit;
-
-	if (!unfit || !site->certificate)
-		return NULL;
-	json_object_object_foreach(unfit, path, why)
-	{
-		if (str_ends_with(path, strchr(site->certificate, '/')))
-			return json_object_get_string(why);
-	}
-	return NULL;
-}
-
 static struct fault check_certificate(
 	const struct site_input *in, const struct site_node *n, const struct site *site)
 {
 	const struct site_certificate served =
 		site_certificate_read(json_object_object_get(n->report.sites, site->name));
 	bool is_stand_in = str_equal(served.issuer, CERTIFICATE_SELF_SIGNED);
-	const char *flaw = flaw_of_file(n, site);
+	const char *flaw =
+		served.file_fits ? NULL : pool_faults_of_file(&n->report.faults, site->certificate);
 
 	if (served.expires && served.expires < in->now && (!is_stand_in || site->certificate)) {
 		AUTO_FREE char *date = certificate_say_date("", served.expires);
@@ -112,7 +97,7 @@ static struct fault check_certificate(
 	if (json_object_object_get(n->report.faults.unfit, site->name))
 		return (struct fault){VERDICT_DOWN,
 			TEXT(in, "%s has no certificate for this name", n->host), FIX_OWN_FILE};
-	if (flaw)
+	if (flaw && site->certificate)
 		return (struct fault){is_stand_in ? VERDICT_DOWN : VERDICT_DEGRADED,
 			TEXT(in, "%s cannot use %s%s: %s", n->host,
 				strchr(site->certificate, '/') + 1,

@@ -738,7 +738,7 @@ static void check_own_certificates(struct walk *w, const struct place *p, const 
 	FOR_INSTANCES (instance, p->listed) {
 		json_object *unfit = instance->report.faults.unfit;
 
-		if (!unfit)
+		if (!unfit || pool_report_file_fits(&instance->report, r->host))
 			continue;
 		json_object_object_foreach(unfit, object, why)
 		{

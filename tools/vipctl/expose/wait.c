@@ -247,9 +247,10 @@ static char *flaw_of(json_object *instance, const char *own)
 /* Returns whether a node serves the certificate file `own` that the operator has supplied; it may be self-signed. */
 static enum certificate_state state_of_own(json_object *instance, const char *host, const char *own)
 {
+	const struct pool_report report = pool_report_read(instance);
 	AUTO_FREE char *flaw = flaw_of(instance, own);
 
-	if (flaw)
+	if (flaw && !pool_report_file_fits(&report, host))
 		return CERTIFICATE_UNFIT;
 	return shake_hands(get_text(instance, "address", "?"), host, true);
 }
