@@ -106,6 +106,8 @@ def test_round_robin_of_grpc_spreads_the_calls(overlay, run):
     for n in overlay.nodes:
         (n.dir / "health").write_text("SERVING")
         run(n, "server", *grpc_peer.COMMAND, "serve", 50051, n.dir / "health")
+    # A new backend has its weight before it listens, and gRPC would pause after each refusal.
+    wait_until(lambda: all(n.run(["ss", "-Hltn", "sport = 50051"]).stdout for n in overlay.nodes), "all listen")
     services.wait(overlay.nodes, "cart.vip.internal:50051")
     target = re.search(r'"(dns:///.*?)"', (REPO / "docs/start/dns.md").read_text())[1]
     client = run(overlay.nodes[0], "client", *grpc_peer.COMMAND, "call", target)
