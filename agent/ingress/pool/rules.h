@@ -27,6 +27,8 @@
  *   take a floating address before HAProxy's checks fail.
  * - Two hosts that boot together after months meet each other, and may run `address_command`. So
  *   may one whose `state_dir` was copied without its times.
+ * - If a host gets an address that a pool already has, no node takes the address, but a holder
+ *   keeps it. A node may still take it if that host has been off since all nodes restarted.
  */
 #include "agent/base/util.h"
 

@@ -13,6 +13,7 @@
  *
  * A backend that a pool reaches only by `defaultBackend`, a path or `hostReg` is no site.
  * A site whose only visitor keeps asking for a broken page is degraded.
+ * If a backend's own certificate expires, the site is down, but `vipctl why` speaks only of a failed check.
  *
  * This module is pure.
  */
