@@ -105,6 +105,7 @@ def check_open_paths(sites):
     sites.expose("web:8080", WILD, "--login=ann", input=PASSWORD)
     assert [sites.curl(f"https://wild.example.com/a.b{rest}").status for rest in ("/c/d", ";x/c", "//c")] == [
         200, 400, 400]
+    assert sites.seen("https://open.example.com/hook;v=1")["target"] == "/hook;v=1", "the wildcard does not guard it"
 
 
 def test_the_backend_gets_the_path_by_which_a_guarded_name_has_routed():
@@ -242,6 +243,22 @@ def test_an_absent_node_fails_a_new_guard_only_while_it_serves(absence):
         else:
             cluster.mend(second)
             assert f"{second.address} may still serve" in sites.vipctl("unexpose", SHOP, status=1)
+
+
+@pytest.mark.long
+def test_a_dead_node_does_not_serve_at_the_external_address_of_a_living_one():
+    with Cluster(nodes=3) as cluster:
+        sites = world.Sites(cluster)
+        options = sites._options
+        sites._options = lambda node: {**options(node), "external_address": sites.public.address}
+        sites.start()
+        second = sites.add_public(cluster.nodes[2]).public
+        sites.run_app("web", 8080)
+        sites.expose("web:8080", SHOP)
+        cluster.cut(second)
+        wait_until(lambda: len(sites.private.api("/v1/pools")[0]["instances"]) == 1, "one node is listed", 60)
+        said = sites.expose("web:8080", SHOP, "--login=ann", input=PASSWORD)
+        assert "cannot be reached from here" in said and "Visitors log in" in said
 
 
 @pytest.mark.long
