@@ -109,8 +109,8 @@ static void test_errors_name_line(void **state)
 		"[vpid]\nipv6 = yes\n", "2: unknown section [vpid]: all keys belong in [vipd]\n");
 	assert_error("cluster = a\n[vipd]\ncluster = b\n", "3: cluster: given twice\n");
 	assert_error("[vipd]\nipv6 = yes\nipv6 = no\n", "3: ipv6: given twice\n");
-	assert_error("[vipd]\nmasters = 10.0.0.1:5050\n", "2: masters: \"10.0.0.1:5050\" each is "
-							  "a URL such as http://10.0.0.1:5050\n");
+	assert_error("[vipd]\nmasters = 10.0.0.1:5050\n", "2: masters: \"10.0.0.1:5050\" must be "
+							  "URLs such as http://10.0.0.1:5050\n");
 	assert_error("[vipd]\nwhat is this\n", "2: not a line of the form key = value\n");
 	assert_error("[vipd]\nsocket = vipd.sock\n",
 		"2: socket: \"vipd.sock\" must be an absolute path\n");
@@ -130,7 +130,7 @@ static void test_errors_about_urls_fit_their_key(void **state)
 		{"marathon = http://a:b@c", "into marathon_basic_file"}, {"marathon = c", ":8080"},
 		{"masters = http://a:1#b@c", "into auth_basic_file"},
 		{"masters = http://a:b?c@d", "into auth_basic_file"},
-		{"masters = http://c:50500000", "each is a URL"},
+		{"masters = http://c:50500000", "must be URLs"},
 		{"publish = c", "own master"}, {"mesos_agent = c", "Mesos agent"}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
