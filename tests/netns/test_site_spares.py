@@ -7,6 +7,7 @@ from cluster import HELLOWORLD, VIPD, wait_until
 from provider import Provider
 from releases import LAST_VIPD
 from sites import SHOP, Signer
+from timing import wait_in_time
 
 ADDRESS = "10.0.0.100"
 UNREACHED = "pool-server-unreached"
@@ -175,5 +176,6 @@ def test_the_address_moves_to_and_from_the_last_release(provider):
         say(leaving, "drain")
         wait_until(lambda taking=taking: holds(taking), "the address moves", 30)
         say(leaving, "undrain")
-        stays(lambda: holds(old) or holds(new), 5)
+        # The new node lacks the certificate, so it hands the address back. One lets go before the other takes it.
+        stays(lambda: wait_in_time(lambda: holds(old) or holds(new), "a node has the address", 1), 5)
     assert "another program" not in say(new, "why", f"https://{SHOP}/")
