@@ -97,6 +97,8 @@ static struct fault check_certificate(
 	if (json_object_object_get(n->report.faults.unfit, site->name))
 		return (struct fault){VERDICT_DOWN,
 			TEXT(in, "%s has no certificate for this name", n->host), FIX_OWN_FILE};
+	/* An operator's own self-signed certificate looks like the stand-in. If that one is kept from
+	 * before, the site counts as down, although clients that trust it are served. */
 	if (flaw && site->certificate)
 		return (struct fault){is_stand_in ? VERDICT_DOWN : VERDICT_DEGRADED,
 			TEXT(in, "%s cannot use %s%s: %s", n->host,
