@@ -109,6 +109,8 @@ def test_nodes_that_were_away_do_not_call(provider, how):
         if how == "pause":
             node.vipd.send(signal.SIGSTOP)
         keeper = provider.wait_target(node)
+        if holds:  # Until another node has taken over, the holder may repeat its call.
+            before = provider.calls().index(keeper.name, before)
         load = provider.client.load(f"{FLOATING}:9090", connections=4, rate=200, new=20, path="/_haproxy_health_check")
         time.sleep(10)
         cluster.mend(node)
