@@ -68,6 +68,7 @@ def test_power_cuts_under_load(hosts, kind, guided, rng):
         for host in victims:
             host.boot()
             if host is not client:
+                # Rarely, a replica of MySQL 9.6 without GTIDs crashes here, on a torn relay log.
                 db.bring_up(host, host is primary)
         repairs += life.wait_well()
         lost += len(acknowledged - db.stored(primary))
