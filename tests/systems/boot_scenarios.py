@@ -81,6 +81,8 @@ def test_the_address_for_resolved_comes_last_and_goes_with_it(hosts):
 
     def wait_for_names():
         wait_until(lambda: server.run("resolvectl flush-caches; curl -fm2 web.vip.internal:8080"), "the name works", 60)
+        # The kernel catches the look-up, so the name works before vipd has registered with systemd-resolved again.
+        wait_until(lambda: "ff15::61" in server.run("hostname -I").stdout, "the address is back", 60)
 
     server.run("ip link add young up type dummy && ip address add fd00:9::1/64 dev young nodad")
     assert last() == "ff15::61"
