@@ -50,7 +50,9 @@ def token(hosts):
 def assert_joined_in_secret(host, token, token_file, said):
     members = json.loads(host.run("vipctl members --json", check=False).stdout)
     assert any(m["address"] == "10.0.0.1" and m["status"] == "up" for m in members), members
-    assert host.run("getent -s dns hosts ns.vip.internal").stdout.startswith("127.0.0.61")
+    # vipd catches the look-up, and answers with the address of the server that was asked.
+    server = re.search(r"^nameserver (\S+)", host.run("cat /etc/resolv.conf").stdout, re.M)[1]
+    assert host.run("getent -s dns hosts ns.vip.internal").stdout.split() == [server, "ns.vip.internal"]
     assert host.path(token_file).stat().st_mode & 0o077 == 0
     said += host.run("journalctl").stdout
     assert token not in said and host.path("/etc/vipd/key").read_text().split()[-1] not in said
@@ -68,7 +70,7 @@ def test_ansible_joins_and_then_changes_nothing(hosts, token):
     ansible("vault encrypt token")
     play = "playbook -v --diff --connection=local --inventory=localhost, vipd.yml"
     said = ansible(play)
-    assert "changed=5 " in said
+    assert "changed=4 " in said
     assert_joined_in_secret(host, token, "/root/vipd-token", said)
     pid = host.show("vipd", "MainPID")
     assert "changed=0 " in ansible(play) and host.show("vipd", "MainPID") == pid
