@@ -5,11 +5,12 @@ import socket
 
 import pytest
 from administrator import Administrator
-from cluster import Cluster, ip, wait_until
+from cluster import Cluster, has_iptables, ip, wait_until
 from container import Container
 from namespace import inside
 
 FOREIGN = "10.0.0.12"
+needs_rules = pytest.mark.skipif(not has_iptables(), reason="without NAT, vipd has rules = no and catches no look-ups")
 
 
 @pytest.fixture
@@ -28,6 +29,7 @@ def host():
 
 
 @pytest.mark.quick
+@needs_rules
 def test_look_ups_from_the_host_and_from_a_container(host):
     node = host.node
     assert "names that end with .vip.internal resolve" in host.set_up("init")
@@ -68,6 +70,7 @@ def test_init_names_the_remedy_if_look_ups_are_not_caught(host):
     assert "names that end with .vip.internal resolve" in host.vipctl("init")
 
 
+@needs_rules
 def test_a_resolver_with_port_53_of_all_addresses_is_no_problem(host):
     host.node.spawn("dnsmasq", ["dnsmasq", "-k", "-C/dev/null", "--pid-file=", "--user=root", "--no-resolv"])
     wait_until(lambda: ":53" in host.run("ss", "-lnu"), "dnsmasq listens")
