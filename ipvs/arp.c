@@ -53,23 +53,17 @@ int arp_request(int fd, const struct sockaddr_ll *own, const void *sender, const
 	return arp_request_to(fd, own, NULL, sender, target);
 }
 
-static bool is_address(const uint8_t field[static 4], const struct ip_addr *address)
-{
-	return address->family == AF_INET && memcmp(field, address->bytes, 4) == 0;
-}
-
-bool arp_was_asked(int fd, const struct ip_addr *target, const struct ip_addr *senders, size_t n)
+int arp_read_request(int fd, const struct ip_addr *target, struct ip_addr *ret_sender)
 {
 	struct ether_arp arp;
-	ssize_t size;
+	ssize_t size = recv(fd, &arp, sizeof(arp), 0);
 
-	for (int i = 0; i < ARP_PACKETS_MAX && (size = recv(fd, &arp, sizeof(arp), 0)) >= 0; i++) {
-		if (size != sizeof(arp) || arp.arp_op != htons(ARPOP_REQUEST) ||
-			!is_address(arp.arp_tpa, target))
-			continue;
-		for (size_t k = 0; k < n; k++)
-			if (is_address(arp.arp_spa, &senders[k]))
-				return true;
-	}
-	return false;
+	if (size < 0)
+		return -errno;
+	if (size != sizeof(arp) || arp.arp_op != htons(ARPOP_REQUEST) ||
+		memcmp(arp.arp_tpa, target->bytes, sizeof(arp.arp_tpa)) != 0)
+		return 0;
+	*ret_sender = (struct ip_addr){AF_INET};
+	memcpy(ret_sender->bytes, arp.arp_spa, sizeof(arp.arp_spa));
+	return 1;
 }

@@ -16,5 +16,5 @@ int arp_request(int fd, const struct sockaddr_ll *own, const void *sender, const
 /* Works like arp_request(), but asks only the machine with the hardware address `mac`, unless that is NULL. */
 int arp_request_to(int fd, const struct sockaddr_ll *own, const void *mac, const void *sender,
 	const void *target);
-/* Reads what has arrived. True if one of the `n` senders has asked for the target. Only IPv4 addresses can match. */
-bool arp_was_asked(int fd, const struct ip_addr *target, const struct ip_addr *senders, size_t n);
+/* Reads one packet. Returns 1 if it is a request for `target`, 0 if it is anything else, or a negative errno. */
+int arp_read_request(int fd, const struct ip_addr *target, struct ip_addr *ret_sender);

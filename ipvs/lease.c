@@ -310,6 +310,33 @@ bool lease_heard6(int fd, const struct ip_addr *address)
 	return false;
 }
 
+int lease_open_questions(int link, const struct ip_addr *address)
+{
+	struct sockaddr_ll own;
+
+	return address->family == AF_INET ? arp_open(link, &own) : lease_listen6();
+}
+
+int lease_read_question(int fd, const struct ip_addr *address, struct ip_addr *ret_sender)
+{
+	struct nd_neighbor_solicit question;
+	struct sockaddr_in6 from = {0};
+	socklen_t size = sizeof(from);
+	ssize_t n;
+
+	if (address->family == AF_INET)
+		return arp_read_request(fd, address, ret_sender);
+	n = recvfrom(fd, &question, sizeof(question), 0, (struct sockaddr *)&from, &size);
+	if (n < 0)
+		return -errno;
+	if (n != sizeof(question) || question.nd_ns_type != ND_NEIGHBOR_SOLICIT ||
+		memcmp(&question.nd_ns_target, address->bytes, 16) != 0)
+		return 0;
+	*ret_sender = (struct ip_addr){AF_INET6};
+	memcpy(ret_sender->bytes, &from.sin6_addr, 16);
+	return 1;
+}
+
 /* ---- announcements ---- */
 
 static int announce6(const struct sockaddr_ll *own, const struct ip_addr *address)

@@ -46,5 +46,9 @@ int lease_answer(
 int lease_listen6(void);
 /* Whether it has got one since the last call. */
 bool lease_heard6(int fd, const struct ip_addr *address);
+/* Returns a socket for the questions of other machines about an address that the link has, or a negative errno. */
+int lease_open_questions(int link, const struct ip_addr *address);
+/* Reads one packet from it. Returns 1 if that asks for the address, 0 if it does not, or a negative errno. */
+int lease_read_question(int fd, const struct ip_addr *address, struct ip_addr *ret_sender);
 /* Tells the network that this machine has the address now (gratuitous ARP, unsolicited neighbour advertisement). */
 int lease_announce(int link, const struct ip_addr *address);

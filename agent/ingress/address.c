@@ -25,10 +25,10 @@
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/cluster/health.h"
+#include "agent/ingress/askers.h"
 #include "agent/ingress/first_client.h"
 #include "agent/ingress/provider.h"
 #include "agent/readiness/ports/diag.h"
-#include "ipvs/arp.h"
 #include "ipvs/fib.h"
 #include "ipvs/gateway.h"
 #include "ipvs/lease.h"
@@ -38,10 +38,10 @@
 #define PROLONG NSEC_PER_SEC
 
 /* Questions can be lost, so they come at least so often. The last one comes less than the second time before the end. */
-#define ASK_GAP_MAX (250 * NSEC_PER_MSEC)
+#define ASK_GAP_MAX ASKERS_GAP
 #define ASK_GAP_LAST (3 * NSEC_PER_MSEC)
 /* From a question that was answered to the next, and how many answers are no accident: a node that starts says late what it has. */
-#define WAIT (250 * NSEC_PER_MSEC)
+#define WAIT ASKERS_GAP
 #define ANSWERS 5
 /* An announcement can be lost, too: this many come soon after one another, and for IPv4 later ones seldom. */
 #define ANNOUNCEMENTS 4
@@ -84,11 +84,7 @@ struct claim {
 	nsec_t asked_at, ask_gap;   /* of inquire(); no gap: it is not asking */
 	int answers6;               /* lease_listen6(), while it asks; negative: none */
 	nsec_t unanswered;          /* for how long it has asked, without the last gap */
-	/* For addresses_listen(). `questions` is an ARP socket; negative: none. */
-	struct ip_addr *askers;
-	size_t n_askers;
-	int questions;
-	bool is_asked;
+	struct askers *askers;      /* of addresses_listen(); may be NULL */
 	unsigned int n_answers;
 	unsigned int n_to_send; /* announcements */
 	nsec_t announce_at;
@@ -328,20 +324,6 @@ static void announce(struct addresses *a, struct claim *c)
 	note_announced(a, c);
 }
 
-static void take_questions(struct addresses *a, struct claim *c)
-{
-	struct sockaddr_ll own;
-
-	if (!c->askers || c->is_asked)
-		return;
-	if (c->questions < 0)
-		c->questions = arp_open(c->link, &own);
-	c->is_asked = c->questions >= 0 &&
-		      arp_was_asked(c->questions, &c->address, c->askers, c->n_askers);
-	if (c->is_asked)
-		a->changed(a->userdata);
-}
-
 /* Takes the address, or goes on with it. */
 static void hold(struct addresses *a, struct claim *c)
 {
@@ -360,7 +342,6 @@ static void hold(struct addresses *a, struct claim *c)
 			ip_addr_format(&c->address, text), strerror(-r));
 	take_call(a, c);
 	take_client(a, c);
-	take_questions(a, c);
 	/* vipd or its host has stood still, so what it knows of the others is old. */
 	if (c->has && now > c->held_at + 2 * PROLONG && c->announce_at < now + ADDRESS_HEARD)
 		c->announce_at = now + ADDRESS_HEARD;
@@ -382,7 +363,7 @@ static void hold(struct addresses *a, struct claim *c)
 	if (c->ask_gap)
 		c->next = c->asked_at + c->ask_gap;
 	else
-		c->next = now + (c->n_to_send || c->askers ? ANNOUNCE_AGAIN : PROLONG);
+		c->next = now + (c->n_to_send ? ANNOUNCE_AGAIN : PROLONG);
 	if (announcement_due(c) < c->next)
 		c->next = announcement_due(c);
 }
@@ -558,8 +539,7 @@ static struct claim *add(struct addresses *a, const struct ip_addr *address)
 {
 	struct claim *c = ARRAY_ADD(a->list, a->n);
 
-	*c = (struct claim){
-		.address = *address, .answers6 = -1, .questions = -1, .rivals.known_at = UINT64_MAX};
+	*c = (struct claim){.address = *address, .answers6 = -1, .rivals.known_at = UINT64_MAX};
 	return c;
 }
 
@@ -569,8 +549,7 @@ static void claim_clear(struct claim *c)
 	first_client_free(c->first);
 	gateway_free(c->gateway);
 	stop_listening(c);
-	cleanup_close(&c->questions);
-	free(c->askers);
+	askers_free(c->askers);
 	free(c->problem);
 }
 
@@ -622,28 +601,22 @@ void addresses_want(
 	c->adopted = false;
 }
 
-void addresses_listen(
-	struct addresses *a, const struct ip_addr *address, struct ip_addr *askers, size_t n)
+void addresses_listen(struct addresses *a, const struct ip_addr *address, bool on)
 {
 	struct claim *c = find(a, address);
 
-	if (askers && !c->askers)
-		c->next = 0;
-	free(c->askers);
-	c->askers = askers;
-	c->n_askers = n;
-	if (askers)
-		return;
-	cleanup_close(&c->questions);
-	c->questions = -1;
-	c->is_asked = false;
+	if (!on)
+		c->askers = askers_free(c->askers);
+	else if (!c->askers)
+		c->askers = askers_new(sd_event_source_get_event(a->timer), c->link, address,
+			a->changed, a->userdata);
 }
 
 bool addresses_is_asked(const struct addresses *a, const struct ip_addr *address)
 {
 	const struct claim *c = find(a, address);
 
-	return c && c->is_asked;
+	return c && c->askers && askers_include_vipd(c->askers);
 }
 
 bool addresses_is_answered(const struct addresses *a, const struct ip_addr *address)

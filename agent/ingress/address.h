@@ -53,10 +53,9 @@ void addresses_end(struct addresses *a);
 void addresses_want(
 	struct addresses *a, const struct ip_addr *address, const struct address_rivals *rivals);
 
-/* After addresses_want(): watches whether one of these machines asks for the address. Takes the list over; NULL ends the watch. */
-void addresses_listen(
-	struct addresses *a, const struct ip_addr *address, struct ip_addr *askers, size_t n);
-/* Whether one of them has. */
+/* After addresses_want(): begins or ends the watch for another node that wants the address (askers.h). */
+void addresses_listen(struct addresses *a, const struct ip_addr *address, bool on);
+/* Whether one does. */
 bool addresses_is_asked(const struct addresses *a, const struct ip_addr *address);
 /* Whether this node has asked for the address, and another machine has answered. */
 bool addresses_is_answered(const struct addresses *a, const struct ip_addr *address);

@@ -58,6 +58,18 @@ static struct candidate describe_self(
 		.clients_since_ms = i ? balancer_clients_since(b, i) : 0};
 }
 
+/* Returns whether a vipd that has met no other node since its start presumes that one of them wants the pool's address.
+ * It does if it could otherwise keep the address from that node. It does not if it merely asks for the address: then
+ * a last host takes it, even to show an error page. */
+static bool presumes_rival(const struct balancer *b, const struct instance *i)
+{
+	if (*b->config->address_command)
+		return true;
+	return cluster_join_state(b->cluster) == JOIN_FAILED &&
+	       (addresses_has(b->addresses, &i->address) || i->holder.let_go_at ||
+		       i->holder.restraint == RESTRAINT_STRANDED);
+}
+
 static struct isolation isolation_of(
 	const struct round *round, const struct instance *i, const struct pool *p)
 {
@@ -66,7 +78,7 @@ static struct isolation isolation_of(
 
 	if (!i || !p->address.family)
 		return own;
-	if (round->tasks)
+	if (round->tasks && stranded_is_apart(&round->stranded, presumes_rival(b, i)))
 		own = stranded_isolation(&round->stranded, i, round->tasks);
 	own.is_outdated = cluster_is_outdated(b->cluster);
 	own.is_asked = addresses_is_asked(b->addresses, &p->address);
@@ -129,13 +141,9 @@ static void want_address(const struct round *round, const struct instance *i, co
 		.known_at = balancer_can_judge(b) ? b->caught_up_at : UINT64_MAX,
 		.back_at = place->back_at,
 		.wait = place->wait};
-	size_t n_askers = 0;
-	struct ip_addr *askers = NULL;
 
-	if (place->listens)
-		askers = candidates_lost_addresses(nodes, &round->reports, p, &n_askers);
 	addresses_want(b->addresses, &p->address, &rivals);
-	addresses_listen(b->addresses, &p->address, askers, n_askers);
+	addresses_listen(b->addresses, &p->address, place->listens);
 	rivals.owned = candidates_find_owner(nodes, &round->reports, &p->address6).family;
 	/* The pool's `address6` goes to the node that has its `address`, and has no influence on which node that is. */
 	if (instance_serves_at(&i->served6, &p->address6) &&
@@ -253,8 +261,7 @@ void balancer_place(struct balancer *b)
 
 	b->was_drained_alone = balancer_sight(b) == SIGHT_ALONE &&
 			       (b->was_drained_alone || balancer_is_drained(b));
-	if (has_pool_with_address(b) &&
-		stranded_is_apart(&round.stranded, *b->config->address_command))
+	if (has_pool_with_address(b) && stranded_is_apart(&round.stranded, true))
 		round.tasks = balancer_find_tasks(b);
 	for (size_t i = 0; i < b->n && !b->job; i++)
 		b->instances[i].wanted = false;

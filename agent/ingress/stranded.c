@@ -63,15 +63,12 @@ static bool has_no_server(const struct instance *pool)
 bool stranded_is(const struct stranded_input *in, const struct instance *pool)
 {
 	return has_no_server(pool) && remote_server_fails(in, &pool->faults) &&
-	       is_in_minority(in) && has_lost_peer(in);
+	       stranded_is_apart(in, cluster_join_state(in->cluster) == JOIN_FAILED);
 }
 
-/* Returns whether this node reaches at most half of the cluster, and a lost node may have a pool's address. A node that
- * has lost all others cannot tell whether any of them runs pools. It assumes so only for an address that a provider
- * moves (`floats`), because for any other address it can ask the network who has it. */
-bool stranded_is_apart(const struct stranded_input *in, bool floats)
+bool stranded_is_apart(const struct stranded_input *in, bool presumes)
 {
-	return (floats && cluster_has_lost_all(in->cluster)) ||
+	return (presumes && cluster_has_lost_all(in->cluster)) ||
 	       (is_in_minority(in) && has_lost_peer(in));
 }
 

@@ -26,8 +26,9 @@ struct stranded_input {
 bool stranded_is(const struct stranded_input *in, const struct instance *pool);
 
 /* Returns whether this node is apart: it reaches at most half of the cluster, and a node that it has lost may have a
- * pool's address. `floats` says that a hosting provider moves the addresses. */
-bool stranded_is_apart(const struct stranded_input *in, bool floats);
+ * pool's address. A vipd that has met no other node since its start cannot tell whether any of them runs pools, and
+ * `presumes` decides for it. */
+bool stranded_is_apart(const struct stranded_input *in, bool presumes);
 /* Finds out whether this node, which must be apart, has lost the servers of a pool. `tasks` has the servers of all
  * pools on this node. */
 struct isolation stranded_isolation(

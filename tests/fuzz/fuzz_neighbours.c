@@ -49,17 +49,21 @@ static void read_entry(const uint8_t *packet, size_t n, const struct ip_addr *ad
 	REQUIRE(memmem(message, length, a.mac, sizeof(a.mac)));
 }
 
-/* Checks that arp_was_asked() accepts exactly the gateway's ARP requests. The operation is at byte 6, and the
- * target's address at byte 24 (RFC 826). */
+/* Checks that exactly the ARP requests and neighbour solicitations count as questions. In ARP the operation is at byte
+ * 6, and the target's address at byte 24 (RFC 826). In a solicitation that address is at byte 8 (RFC 4861, 4.3). */
 static void read_question(const int pair[static 2], const uint8_t *packet, size_t n)
 {
-	struct ip_addr target = {AF_INET};
+	struct ip_addr target = {AF_INET}, target6 = {AF_INET6}, sender = {0};
+	const bool is_request = n >= 28 && packet[6] == 0 && packet[7] == 1;
 
 	if (n >= 28)
 		memcpy(target.bytes, packet + 24, 4);
-	REQUIRE(send(pair[1], packet, n, 0) >= 0);
-	REQUIRE(arp_was_asked(pair[0], &target, &wanted, 1) ==
-		(is_of_gateway(packet, n) && packet[6] == 0 && packet[7] == 1));
+	if (n >= 24)
+		memcpy(target6.bytes, packet + 8, 16);
+	REQUIRE(send(pair[1], packet, n, 0) >= 0 && send(pair[0], packet, n, 0) >= 0);
+	REQUIRE(lease_read_question(pair[0], &target, &sender) == is_request);
+	REQUIRE(ip_addr_equal(&sender, &wanted) == (is_request && is_of_gateway(packet, n)));
+	REQUIRE(lease_read_question(pair[1], &target6, &sender) == (n >= 24 && packet[0] == 135));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

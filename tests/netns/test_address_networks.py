@@ -11,6 +11,7 @@ from releases import LAST_VIPD
 from timing import unless_stalled
 
 GATEWAY, SHARED, FLOATING = "203.0.113.1", "203.0.113.100", "198.51.100.100"
+SHARED6 = "2001:db8::100"
 COMMAND = """#!/bin/sh
 echo {host.name} >> {site.dir}/calls
 exec nsenter --net=/run/netns/{site.master.netns} ip route replace "$1" via 203.0.113.{host.number}
@@ -38,6 +39,8 @@ class Site(Provider):
     def plug(self, host, number):
         ip([f"link add public{number} up master outer type veth peer name eth1 netns {host.netns}"], self.switch)
         ip(["link set eth1 up", f"addr add 203.0.113.{number}/24 dev eth1"], host.netns)
+        if self.address == SHARED6:
+            ip([f"addr add 2001:db8::{number}/64 dev eth1 nodad"], host.netns)
 
     def add_server(self):
         host = self.rent()
@@ -60,7 +63,8 @@ class Site(Provider):
     def expose(self):
         self.wait_members(self.running)
         wait_until(self.public[0].used, "a server is known", PATIENCE)
-        self.public[0].vipctl("expose", "web:80", f"--address={self.address}/32", json=False, check=False)
+        network = f"{self.address}/{128 if self.address == SHARED6 else 32}"
+        self.public[0].vipctl("expose", "web:80", f"--address={network}", json=False, check=False)
 
     def open(self, private_server=True):
         """Gives the holder and the spare. Without a private server, each of the two has one."""
@@ -104,7 +108,8 @@ class Site(Provider):
         return [host for host in self.public if f" {self.address}/" in host.run("ip -o address").stdout]
 
     def works(self, seconds=1):
-        command = ["curl", "-sf", "--noproxy", "*", "-m", seconds, f"http://{self.address}/"]
+        host = f"[{SHARED6}]" if self.address == SHARED6 else self.address
+        command = ["curl", "-gsf", "--noproxy", "*", "-m", seconds, f"http://{host}/"]
         return self.master.run(command, check=False).returncode == 0
 
     def wait_served_by(self, host):
@@ -142,8 +147,9 @@ def remove_server(host, other):
     *(pytest.param(*case, marks=pytest.mark.long) for case in [
         (SHARED, "public", "nomaster", "gateway on eth1 does not answer"),
         (FLOATING, "public", "nomaster", "gateway on eth1 does not answer"),
-        (SHARED, "private", "down", STRANDED), (SHARED, "private", "nomaster", STRANDED)])],
-    ids=["public cable", "public switch", "floating", "private cable", "private switch"])
+        (SHARED, "private", "down", STRANDED), (SHARED, "private", "nomaster", STRANDED),
+        (SHARED6, "private", "nomaster", STRANDED)])],
+    ids=["public cable", "public switch", "floating", "private cable", "private switch", "only IPv6"])
 def test_it_leaves_a_holder_that_loses_one_network(address, network, how, words):
     with Site(address) as site:
         holder, spare = site.open()
@@ -153,6 +159,34 @@ def test_it_leaves_a_holder_that_loses_one_network(address, network, how, words)
         with unless_stalled():
             site.set_port(holder, network, f"up master {'outer' if network == 'public' else 'br0'}")
             assert site.wait_roles() == [spare, holder]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("address", [SHARED, SHARED6])
+def test_it_leaves_a_holder_whose_vipd_has_restarted_in_the_split(address):
+    with Site(address) as site:
+        holder, spare = site.open()
+        site.set_port(holder, "private", "nomaster")
+        holder.stop_vipd()
+        holder.start()
+        site.wait_served_by(spare)
+        wait_said(holder, STRANDED)
+        health = ["curl", "-sf", "--noproxy", "*", f"http://{holder.address}:9090/_haproxy_health_check"]
+        wait_until(lambda: holder.run(health, check=False).returncode == 22, "its health URL fails", PATIENCE, 0.2)
+        with unless_stalled():
+            site.set_port(holder, "private", "master br0")
+            assert site.wait_roles() == [spare, holder]
+
+
+@pytest.mark.long
+def test_a_holder_that_has_restarted_alone_keeps_the_address_for_its_server():
+    with Site(SHARED) as site:
+        holder, spare = site.open(private_server=False)
+        site.set_port(holder, "private", "nomaster")
+        holder.stop_vipd()
+        holder.start()
+        site.keeps_working(20)
+        assert site.holders() == [holder]
 
 
 def wait_standing(host, standing):
@@ -239,19 +273,22 @@ def test_a_router_or_a_switch_that_restarts_moves_nothing():
 
 
 @pytest.mark.long
-def test_a_stranded_holder_lets_go_only_for_a_public_node_and_takes_it_back():
-    with Site(SHARED) as site:
+@pytest.mark.parametrize("address", [SHARED, SHARED6])
+def test_a_stranded_holder_lets_go_only_for_a_public_node_and_takes_it_back(address):
+    """A visitor asks once, or at most twice a second. A vipd that wants the address asks four times a second."""
+    with Site(address) as site:
         holder, spare = site.open()
         spare.kill_vipd()
         site.set_port(holder, "private", "nomaster")
         wait_said(holder, STRANDED)
 
-        def keeps_it_when_asked_by(host):
-            host.run(f"ip neighbour flush dev eth1; ip neighbour replace {SHARED} dev eth1 use")
-            time.sleep(0.5)
+        def keeps_it_when_asked_by(host, times, gap):
+            host.run(f"for i in $(seq {times}); do ip neighbour flush dev eth1; "
+                     f"ip neighbour replace {address} dev eth1 use; sleep {gap}; done")
             return site.holders() == [holder]
-        assert all(keeps_it_when_asked_by(site.master) for _ in range(10))
-        wait_until(lambda: not keeps_it_when_asked_by(spare), "it lets go")
+        assert all(keeps_it_when_asked_by(site.master, 1, 0.5) for _ in range(10))
+        assert keeps_it_when_asked_by(site.master, 10, 0), "a burst, as of a router with a queue of packets"
+        wait_until(lambda: not keeps_it_when_asked_by(spare, 8, 0.25), "it lets go")
         wait_until(lambda: site.holders() == [holder], "it takes the address back", PATIENCE, 0.2)
 
 

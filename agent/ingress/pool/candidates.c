@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/pool/candidates.h"
 
-#include "agent/base/array.h"
 #include "agent/base/items.h"
 #include "agent/ingress/pool/copies.h"
 
@@ -113,11 +112,6 @@ uint64_t *candidates_running(
 	return nodes;
 }
 
-static bool is_up(const struct overlay_node *node)
-{
-	return node && node->status == GOSSIP_STATUS_UP;
-}
-
 static bool report_has_address(const struct node_report *r, const struct ip_addr *address)
 {
 	struct ip_addr a;
@@ -127,39 +121,6 @@ static bool report_has_address(const struct node_report *r, const struct ip_addr
 			ip_addr_equal(&a, address))
 			return true;
 	return false;
-}
-
-/* Returns whether this node reaches some node that has `address`. All reports are searched, because a deleted host may
- * have had the same address. */
-static bool is_reached(
-	const struct liveness *l, const struct reports *reports, const struct ip_addr *address)
-{
-	/* If this node is cut off or in a minority, it still lists its peers as up, so that status proves nothing. */
-	if (liveness_get_self(l) != GOSSIP_SELF_WELL)
-		return false;
-	for (size_t i = 0; i < reports->n; i++)
-		if (is_up(liveness_get(l, reports->list[i].node)) &&
-			report_has_address(&reports->list[i], address))
-			return true;
-	return is_up(liveness_find(l, address));
-}
-
-struct ip_addr *candidates_lost_addresses(const struct liveness *l, const struct reports *reports,
-	const struct pool *p, size_t *ret_n)
-{
-	struct ip_addr *list = NULL, a;
-	size_t n = 0;
-
-	for (size_t i = 0; i < reports->n; i++) {
-		if (!str_equal(reports->list[i].role, p->role))
-			continue;
-		FOR_ITEMS (own, reports->list[i].own)
-			if (ip_addr_parse(str_or(json_object_get_string(own), ""), &a) == 0 &&
-				!is_reached(l, reports, &a))
-				*ARRAY_ADD(list, n) = a;
-	}
-	*ret_n = n;
-	return list;
 }
 
 /* Returns the main address of the host that has `address` permanently, or zeros if none has. The list of members can

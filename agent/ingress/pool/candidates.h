@@ -23,10 +23,6 @@ bool candidates_have_proven(const struct reports *reports, const char *pool, uin
 /* Returns the ids of the nodes that run a pool and whose vipd is up. All nodes get the same order. Caller frees. */
 uint64_t *candidates_running(
 	const struct candidates_input *in, const char *pool, const char *role, size_t *ret_n);
-/* Returns the host addresses of the nodes that can run a pool, and may be on the other side of a split. Only their
- * questions for the pool's address can mean that they want to take it. Caller frees; NULL if there are none. */
-struct ip_addr *candidates_lost_addresses(const struct liveness *l, const struct reports *reports,
-	const struct pool *p, size_t *ret_n);
 /* Finds the node, up or not, that has `address` as an address of its host rather than of a pool. Returns that node's
  * main address, or one of family AF_UNSPEC if no such node is known. */
 struct ip_addr candidates_find_owner(

@@ -21,8 +21,7 @@
  * - A holder behind a queue of 2 to 3 s keeps the address, although HAProxy's connections to other
  *   hosts run out of time.
  * - If half of the cluster is deleted and not forgotten, a pool without a working server is
- *   stranded everywhere. Another machine at a deleted public host's address can make the holder let
- *   go.
+ *   stranded everywhere.
  * - If a pool names its servers only by address, a spare of two that loses its private network can
  *   take a floating address before HAProxy's checks fail.
  * - Two hosts that boot together after months meet each other, and may run `address_command`. So
@@ -180,7 +179,7 @@ struct isolation {
 	bool servers_fail;
 	/* When this node started, it had heard no other node for the time `forget_after`, and it has met none since. */
 	bool is_outdated;
-	/* A public node that this one does not reach has asked the network who has the address. */
+	/* Another node wants the address, and has asked the network who has it (ingress/askers.h). */
 	bool is_asked;
 	/* This node has asked the network who has the address, and another machine has answered. */
 	bool is_answered;
