@@ -149,3 +149,28 @@ def test_a_restarted_publisher_reads_marathon_although_no_task_changes():
             wait_until(lambda: c.master.status()["publisher"]["mode"] == "leading", "it publishes")
             assert c.master.status()["marathon"], "it publishes, but does not read Marathon"
         wait_until(lambda: c.master.status()["marathon"]["ok"], "Marathon answers")
+
+
+def test_a_task_is_ready_once_its_deployment_has_succeeded():
+    """It gets ready between two lists, and the second list already has the next deployment."""
+    with Cluster(nodes=1) as c:
+        address, [node] = f"{c.master.address}:8080", c.nodes
+        c.master.spawn("marathon", [sys.executable, STANDIN, "--listen", address])
+        c.deploy("/web", {"VIP_0": "10.200.0.1:80"}, instances=2)
+        old, new = c.tasks()
+
+        def report(version, unready=(), **more):
+            apps = [{**app("/web", 10000), "version": version, "readinessChecks": [{"name": "r"}],
+                     "deployments": [{"id": f"deployment-{version}"}],
+                     "readinessCheckResults": [{"taskId": task["id"], "ready": False} for task in unready],
+                     "tasks": [{"id": old["id"], "version": "1"}, {"id": new["id"], "version": "2"}]}]
+            command = ["curl", "-sf", "--noproxy", "*", "-d", json.dumps({"apps": apps, **more})]
+            return c.master.run([*command, f"http://{address}/control/set"], check=False).returncode == 0
+
+        def used():
+            return {b["task"] for vip in node.api("/v1/table") for b in vip["backends"] if b["weight"]}
+        wait_until(lambda: report("2", [new]), "the stand-in listens")
+        node.start_vipd(kernel="none", marathon=f"http://{address}")
+        wait_until(lambda: used() == {old["id"]} and node.status()["marathon"]["subscribed"], "the new task waits")
+        assert report("3", succeeded="deployment-2")
+        wait_until(lambda: used() == {old["id"], new["id"]}, "both tasks are used")

@@ -10,6 +10,7 @@ leader, and redirects those for events. Each event stream begins with event_stre
 POST /control/set with a JSON object changes these, and answers with all of them:
 
     apps           the applications; their "tasks" are told only for ?embed=apps.tasks
+    succeeded      the id of a deployment, for the event deployment_success; it needs `apps` in the same request
     leader         "self", "none" (502) or "HOST:PORT"
     answer         "ok"; "loading": 503; "empty": no applications, as from a leader that has not loaded them; "nothing": 200
                    without a body; "half" of the document; "hang"
@@ -27,7 +28,7 @@ import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 state = {"apps": [], "leader": "self", "answer": "ok", "events": "ok", "authorization": None, "heartbeat": 10,
-         "requests": {"/v2/apps": 0, "/v2/events": 0}}
+         "succeeded": None, "requests": {"/v2/apps": 0, "/v2/events": 0}}
 changed = threading.Condition()
 version = 0
 last_events = []
@@ -46,6 +47,7 @@ def set_state(new):
             version += 1
             same = without_tasks(new["apps"]) == without_tasks(state["apps"]) and new["apps"] != state["apps"]
             last_events[:] = ["health_status_changed_event"] if same else ["api_post_event", "group_change_success"]
+            last_events[:0] = ["deployment_success"] * ("succeeded" in new)
         state.update(new)
         changed.notify_all()
 
@@ -127,7 +129,9 @@ class Handler(BaseHTTPRequestHandler):
             known = version
 
     def event(self, kind):
-        self.wfile.write(f'event: {kind}\r\ndata: {{"eventType": "{kind}"}}\r\n\r\n'.encode())
+        plan = {"id": state["succeeded"], "steps": [{"actions": [{"action": "ScaleApplication"}]}] * 20}
+        data = {**({"id": plan["id"], "plan": plan} if kind == "deployment_success" else {}), "eventType": kind}
+        self.wfile.write(f"event: {kind}\r\ndata: {json.dumps(data, separators=(',', ':'))}\r\n\r\n".encode())
         self.wfile.flush()
 
     def reply(self, status, body, cut=False, **headers):

@@ -316,6 +316,37 @@ static void test_readiness_after_a_quick_next_deployment(void **state)
 	apps_free(a);
 }
 
+/* The application grows, so the old task stays. The lists are those of a forced deployment. */
+static void test_readiness_after_a_successful_deployment(void **state)
+{
+	const char *next = WITH_TASKS("3", HAS_CHECK "\"deployments\": [{\"id\": \"e\"}], ",
+		OLD_TASK NEW_TASK NEXT_TASK);
+	const char *before[] = {AWAITED(DEPLOYING READY(false)), AWAITED(DEPLOYING)};
+
+	/* The event can overtake a list, or come after the next one. */
+	for (int event = 0; event < 3; event++)
+		for (size_t i = 0; i < ARRAY_SIZE(before); i++) {
+			struct apps *a = apps_new();
+			struct results *r = apps_results(a);
+
+			read_list(a, APP("/b", 1));
+			results_take_success(r, event == 0 ? "d" : "other");
+			assert_int_equal(is_ready_after(a, 1, before[i]), event == 0);
+			results_take_success(r, event == 1 ? "d" : "other");
+			assert_int_equal(is_ready_after(a, 1, next), event < 2);
+			(void)results_take_changed(r);
+			results_take_success(r, "d");
+			assert_true(results_take_changed(r) || event < 2);
+			assert_true(is_ready_after(a, 1, next));
+			assert_int_equal(
+				results_get(r, "/a", "next", WEIGHT_HEALTHY), WEIGHT_NO_RESULT);
+			for (int k = 0; k < 1000; k++)
+				results_take_success(r, "other");
+			assert_true(is_ready_after(a, 1, next));
+			apps_free(a);
+		}
+}
+
 static void fail_over_while_stuck(struct apps *a)
 {
 	assert_false(is_ready_after(a, 1, AWAITED(DEPLOYING READY(false))));
@@ -427,6 +458,7 @@ int main(void)
 		cmocka_unit_test(test_readiness_checks),
 		cmocka_unit_test(test_readiness_after_a_forced_deployment),
 		cmocka_unit_test(test_readiness_after_a_quick_next_deployment),
+		cmocka_unit_test(test_readiness_after_a_successful_deployment),
 		cmocka_unit_test(test_readiness_after_a_failover),
 		cmocka_unit_test(test_buckets),
 	};

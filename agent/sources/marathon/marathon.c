@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * Two requests: one reads the list of applications (on_list...), the other follows events (on_event...). An event only says
- * that it is time to read the list again.
+ * that it is time to read the list again, or that a deployment has succeeded.
  *
  * What Marathon does (LeaderProxyFilter, HttpEventStreamActor): a Marathon that does not lead passes requests for the list on
  * to the leader, and redirects those for events. While there is no leader it answers 502 or 503, and a new leader closes
@@ -57,7 +57,8 @@ struct marathon {
 	bool subscribing, subscribed;
 	nsec_t heard, subscribe_at;
 	size_t n_line;
-	char line[48]; /* the beginning of the one that comes */
+	char line[256]; /* the beginning of the one that comes */
+	bool is_success; /* The event that is being read is a deployment_success. */
 
 	uint64_t unshared; /* buckets, a bit for each */
 	uint64_t foreign;  /* those that another node has written */
@@ -359,12 +360,30 @@ static void lose_events(struct marathon *m, const char *reason)
 		read_soon(m);
 }
 
+/* The event's data has the deployment's id at its beginning, and again in its plan. The plan can be long, so the rest is
+ * not kept for a JSON parser. */
+static void take_success(struct marathon *m)
+{
+	const char *key = strstr(m->line, "\"id\"");
+	char id[64];
+
+	if (!key || sscanf(key, "\"id\" : \"%63[^\"]", id) != 1)
+		return;
+	pthread_mutex_lock(&m->lock);
+	results_take_success(apps_results(m->apps), id);
+	pthread_mutex_unlock(&m->lock);
+}
+
 static void take_line(struct marathon *m)
 {
 	static const char begin[] = "event: ";
 
 	m->line[m->n_line] = '\0';
 	m->n_line = 0;
+	if (strncmp(m->line, begin, sizeof(begin) - 1) == 0)
+		m->is_success = strstr(m->line, "deployment_success");
+	else if (m->is_success)
+		take_success(m);
 	if (strncmp(m->line, begin, sizeof(begin) - 1) == 0 &&
 		(strstr(m->line, "api_post_event") || strstr(m->line, "group_change_success") ||
 			strstr(m->line, "health_status_changed_event")))

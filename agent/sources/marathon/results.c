@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/sources/marathon/results.h"
 
+#include "agent/base/checksum.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
 #include "agent/sources/marathon/checks.h"
@@ -21,6 +22,9 @@
  * time the leader should resume the deployment and repeat its readiness checks. */
 #define READINESS_HOLD 60
 
+/* This many successful deployments are remembered. One is needed only until the next list has been read. */
+#define SUCCESSES_MAX 256
+
 /* The check results of a task. An application has an entry too, which applies to its tasks that have none. Only the ids
  * of applications begin with a slash. */
 struct entry {
@@ -38,6 +42,8 @@ struct entry {
 	/* After Marathon has lost its leader, `unready` stays set until this time unless a result comes. Otherwise this
 	 * is 0. */
 	uint64_t held_until;
+	/* The checksum of the id of the deployment that checks the task's readiness; 0 if that is not known. */
+	uint64_t deployment;
 	char id[];
 };
 
@@ -49,7 +55,24 @@ struct results {
 	/* Whether a deployment waits for readiness checks: in the list that is being read, and in the last one. */
 	bool deploying, was_deploying;
 	bool changed;
+	/* The latest deployments that have succeeded, as in struct entry. The oldest is overwritten. */
+	uint64_t successes[SUCCESSES_MAX];
+	size_t n_successes;
 };
+
+static uint64_t sum_of(const char *deployment)
+{
+	return deployment ? checksum_add(CHECKSUM_START, deployment, strlen(deployment)) : 0;
+}
+
+/* A deployment succeeds only when all its tasks are ready, whatever an earlier list has said. */
+static bool is_unready(const struct results *r, const struct entry *e)
+{
+	for (size_t i = 0; e->unready && e->deployment && i < SUCCESSES_MAX; i++)
+		if (r->successes[i] == e->deployment)
+			return false;
+	return e->unready;
+}
 
 static struct entry *find(const struct results *r, const char *id)
 {
@@ -75,6 +98,7 @@ static void set(struct results *r, const char *id, const struct entry *to)
 	e->unready = to->unready;
 	e->patience = to->patience;
 	e->replaces = to->replaces;
+	e->deployment = to->deployment;
 	e->held_until = to->unready ? to->held_until : 0;
 	e->listed = true;
 }
@@ -133,7 +157,15 @@ static const char *version_of(const struct json_value *task)
 	return str_or(json_text(json_member(task, "version")), "");
 }
 
-static void take_readiness(struct results *r, const struct json_value *results)
+/* Returns the deployment that an application is in, as in struct entry. */
+static uint64_t deployment_of(const struct json_value *app)
+{
+	JSON_EACH (deployment, json_member(app, "deployments"))
+		return sum_of(json_text(json_member(deployment, "id")));
+	return 0;
+}
+
+static void take_readiness(struct results *r, const struct json_value *results, uint64_t deployment)
 {
 	JSON_EACH (result, results) {
 		struct entry *e = find(r, str_or(json_text(json_member(result, "taskId")), ""));
@@ -143,6 +175,7 @@ static void take_readiness(struct results *r, const struct json_value *results)
 			e->unready = ready->kind != JSON_TRUE;
 			e->patience = 0;
 			e->held_until = 0;
+			e->deployment = deployment ?: e->deployment;
 		}
 	}
 }
@@ -159,7 +192,7 @@ static bool has_started(const struct json_value *app, const struct json_value *t
 
 static bool stays_unready(const struct results *r, const struct entry *old, bool superseded)
 {
-	return old && old->unready && (superseded || r->now < old->held_until);
+	return old && is_unready(r, old) && (superseded || r->now < old->held_until);
 }
 
 void results_take_app(struct results *r, const char *id, const struct json_value *app)
@@ -203,9 +236,13 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 		} else {
 			e.as_in_table = e.reason == WEIGHT_NO_RESULT && !strict;
 		}
-		if (deploying && old)
+		if (old && old->deployment)
+			e.deployment = old->deployment;
+		else if (is_of_deployment(app, task))
+			e.deployment = deployment_of(app);
+		if (deploying && old && is_unready(r, old))
 			e.patience = old->patience - (old->patience && has_started(app, task));
-		else if (deploying && r->has_list && is_of_deployment(app, task))
+		else if (deploying && !old && r->has_list && is_of_deployment(app, task))
 			e.patience = READINESS_PATIENCE;
 		e.replaces = has_older && is_of_deployment(app, task);
 		e.held_until = old ? old->held_until : 0;
@@ -218,7 +255,7 @@ void results_take_app(struct results *r, const char *id, const struct json_value
 		e.unready |= e.patience > 0;
 		set(r, task_id, &e);
 	}
-	take_readiness(r, readiness);
+	take_readiness(r, readiness, deployment_of(app));
 }
 
 void results_finish(struct results *r, uint64_t now)
@@ -248,6 +285,15 @@ void results_hold_unready(struct results *r)
 		/* results_finish() sets the real deadline after the next complete list. */
 		if (e->unready && !e->held_until)
 			e->held_until = UINT64_MAX;
+}
+
+void results_take_success(struct results *r, const char *deployment)
+{
+	const uint64_t sum = sum_of(deployment);
+
+	r->successes[r->n_successes++ % SUCCESSES_MAX] = sum;
+	for (const struct entry *e = r->entries; e; e = e->hh.next)
+		r->changed |= e->unready && e->deployment == sum;
 }
 
 void results_forget(struct results *r)
@@ -287,10 +333,10 @@ enum weight_reason results_get(
 		e = find(r, task) ?: of_app;
 	/* If Marathon does not check the application's health, old results do not count; only readiness does. */
 	if (of_app && of_app->reason == WEIGHT_HEALTHY)
-		return of_app->unready && e->unready ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY;
+		return of_app->unready && is_unready(r, e) ? WEIGHT_NO_RESULT : WEIGHT_HEALTHY;
 	if (!e || e->as_in_table)
 		return r->trusts_table ? last : WEIGHT_HEALTHY;
-	return e->reason == WEIGHT_HEALTHY && e->unready ? WEIGHT_NO_RESULT : e->reason;
+	return e->reason == WEIGHT_HEALTHY && is_unready(r, e) ? WEIGHT_NO_RESULT : e->reason;
 }
 
 struct results *results_new(void)

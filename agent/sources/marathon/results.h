@@ -11,6 +11,10 @@
  * step, so a result that is gone means "ready". But it also drops them when it loses its leader, and when another deployment is
  * forced. So "not ready" holds for a minute in the first case, and until that deployment ends in the second.
  *
+ * The lists look the same if a deployment succeeds and the next one begins between two of them. Only Marathon's event
+ * tells of the success. If vipd misses that, as in a failover, a ready task stays out for those times, unless it has
+ * replaced all older tasks.
+ *
  * A task that never was ready gets connections when its deployment ends, or when Marathon has not
  * answered for 30 s. Marathon kills an application's only old task before vipd has read that the
  * new one is ready, so connections are refused for the time of one reading.
@@ -34,6 +38,8 @@ void results_finish(struct results *r, uint64_t now);
 /* Keeps the tasks that are not ready in that state for a minute. Call it when Marathon may have lost its leader, and
  * with it the results of readiness checks. */
 void results_hold_unready(struct results *r);
+/* Notes that the deployment with this id has succeeded, so that its tasks are ready. */
+void results_take_success(struct results *r, const char *deployment);
 /* Forgets all results. */
 void results_forget(struct results *r);
 /* With `trust`, a task about which nothing is known keeps its result from the last table. Without it, which is the

@@ -32,8 +32,8 @@ static const struct {
 	[REQUEST_APPS] = {"/v2/apps?embed=apps.tasks&embed=apps.readiness&embed=apps.deployments",
 		.marathon = true},
 	[REQUEST_EVENTS] = {"/v2/events?event_type=event_stream_attached&event_type=api_post_event"
-			    "&event_type=group_change_success"
-			    "&event_type=health_status_changed_event",
+			    "&event_type=group_change_success&event_type=deployment_success"
+			    "&event_type=health_status_changed_event&plan-format=light",
 		.endless = true, .marathon = true},
 };
 
