@@ -20,6 +20,7 @@ struct firewall_options {
 	bool close_public; /* only with nftables */
 	bool sysctls;      /* vipd may size the table of connection tracking */
 	struct address_range names[2]; /* of IPv4 and IPv6 */
+	const char *state_dir;
 };
 
 /* `n_checks` and `error` change only when a check ends. The rules are in place if there was one, without an error. */

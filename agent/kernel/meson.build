@@ -2,6 +2,7 @@
 lib_kernel = static_library('kernel',
   'additions.c',
   'audit.c',
+  'closed_ports.c',
   'collisions/flows.c',
   'collisions/outgoing.c',
   'collisions/protection.c',
