@@ -42,6 +42,15 @@ class Systemd:
     def set(self, unit, result, kind="simple"):
         (self.dir / unit).write_text(f"Type={kind}\nResult={result}\nId={unit}\n")
 
+    def set_state(self, unit, state, result="success", post="(null) ; status=0/0", withdraws="web:80"):
+        """`post` tells how the command after the offer has ended."""
+        command = "{{ path={0} ; argv[]={0} {1} ; ignore_errors=no ; pid=0 ; code={2} }}".format
+        (self.dir / "new").write_text(
+            f"Type=simple\nResult={result}\nExecStartPost={command('/bin/sleep', '99', post)}\n"
+            f"ExecStop={command('/usr/bin/vipctl', f'withdraw --drain=30s {withdraws}', '(null) ; status=0/0')}\n"
+            f"Id={unit}\nActiveState={state}\n")
+        (self.dir / "new").rename(self.dir / unit)
+
 
 def wait_crashed(node, vip, *words):
     wait_health(node, vip, "crashed")
@@ -149,6 +158,39 @@ def test_a_unit_is_stopped_during_its_offer(overlay, stop):
     systemd.set("app.service", "core-dump")
     [text] = offer_and_stop()
     assert "# crashed: app.service" in text
+
+
+@pytest.mark.overlay(nodes=1)
+def test_a_unit_is_stopped_during_a_command_after_its_offer(overlay):
+    """systemd kills that command, and skips ExecStop. The port stays open if another unit has the server."""
+    [node] = overlay.nodes
+    services, host, systemd = Services(overlay), Host(node), Systemd(node)
+    killed = "killed ; status=15/TERM"
+    ends = {"open": (8080, "failed", "signal", killed), "closed": (8083, "failed", "signal", killed),
+            "clean": (8083, "inactive"), "crash": (8083, "failed", "signal"), "runs": (8080, "active")}
+
+    def start():
+        services.start(before=["env", f"PATH={systemd.path}"])
+    start()
+    systemd.set_state("script.service", "inactive", withdraws="script:8080")
+    host.vipctl("offer", "script:80", "--port=8080", unit="script.service")
+    for name, (port, *_) in ends.items():
+        systemd.set_state(f"{name}.service", "activating", withdraws=f"{name}:80")
+        host.vipctl("offer", f"{name}:80", f"--port={port}", unit=f"{name}.service")
+        wait_health(node, f"{name}:80", "healthy")
+    for name, (_, *end) in ends.items():
+        systemd.set_state(f"{name}.service", *end, withdraws=f"{name}:80")
+    for name in "open", "closed", "clean":
+        wait_gone(node, f"{name}:80")
+    wait_crashed(node, "crash:80")
+    node.stop()
+    start()
+    wait_health(node, "runs:80", "healthy")
+    wait_health(node, "script:80", "healthy")
+    assert not backends(node, "open:80")
+
+    host.vipctl("offer", "clean:80", "--port=8083", PATH=systemd.path)
+    assert "offers/clean-80-tcp.conf" in host.files(), "a person's offer must not end with the unit"
 
 
 def serve(docker, name, vip="web:80"):

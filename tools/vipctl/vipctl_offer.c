@@ -362,14 +362,14 @@ static int keep(const struct options *o, const struct service_options *s, const 
 }
 
 /* A person's offer for the port of a unit's takes the place of that. Otherwise any unit that stops would withdraw it.
- * But in the file of a unit that has failed, it would count as crashed. */
+ * But in the file of a unit that has ended, it would count as crashed or withdrawn. */
 static void join_unit(const struct existing *e, char **path)
 {
 	for (const struct offer_file *f = e->files.list; f && f < e->files.list + e->files.n; f++) {
 		AUTO_FREE char *unit = f->author == OFFER_BY_UNIT ? unit_offer_owner(f->path) : NULL;
 
-		if (unit && port_of(f->path) == e->service.port && !offer_unit_has_failed(unit) &&
-			rename(*path, f->path) == 0) {
+		if (unit && port_of(f->path) == e->service.port &&
+			!offer_unit_has_ended(unit, e->service.vip) && rename(*path, f->path) == 0) {
 			tell_unit("replaces", f->path);
 			free(*path);
 			*path = xstrdup(f->path);

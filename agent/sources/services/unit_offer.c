@@ -12,8 +12,9 @@ char *unit_offer_owner(const char *path)
 	return xasprintf("%.*s.service", (int)(strlen(at) - strlen("@.conf")), at + 1);
 }
 
-/* An empty line separates the units, and the order of a unit's lines is not fixed. */
-bool unit_offer_has_failed(const char *shown, const char *unit)
+/* Returns the unit's lines after a line break, or NULL. An empty line separates the units, and the order of a unit's
+ * lines is not fixed. Caller frees. */
+static char *find_lines(const char *shown, const char *unit)
 {
 	AUTO_FREE char *id = xasprintf("\nId=%s\n", unit);
 
@@ -23,9 +24,48 @@ bool unit_offer_has_failed(const char *shown, const char *unit)
 		AUTO_FREE char *lines = xasprintf("\n%.*s", (int)n, shown);
 
 		if (strstr(lines, id))
-			return strstr(lines, "\nResult=") && !strstr(lines, "\nResult=success\n") &&
-			       !strstr(lines, "\nType=oneshot\n");
+			return STEAL(lines);
 		shown += n;
 	}
+	return NULL;
+}
+
+bool unit_offer_has_failed(const char *shown, const char *unit)
+{
+	AUTO_FREE char *lines = find_lines(shown, unit);
+
+	return lines && strstr(lines, "\nResult=") && !strstr(lines, "\nResult=success\n") &&
+	       !strstr(lines, "\nType=oneshot\n");
+}
+
+/* Returns whether one of the commands with this key has both texts. Each command has a line, such as
+ * "ExecStop={ path=/bin/a ; argv[]=/bin/a b ; ... ; code=killed ; status=15/TERM }". */
+static bool has_command(const char *lines, const char *key, const char *one, const char *other)
+{
+	for (const char *at = lines; (at = strstr(at, key)); at++) {
+		AUTO_FREE char *line = xstrndup(at + 1, strcspn(at + 1, "\n"));
+
+		if (strstr(line, one) && strstr(line, other))
+			return true;
+	}
 	return false;
+}
+
+enum unit_course unit_offer_course(const char *shown, const char *unit, const char *vip)
+{
+	AUTO_FREE char *lines = find_lines(shown, unit), *word = xasprintf(" %s ", vip);
+	bool is_stopped;
+
+	if (!lines)
+		return UNIT_UNKNOWN;
+	if (strstr(lines, "\nActiveState=activating\n"))
+		return UNIT_STARTS;
+	if (strstr(lines, "\nActiveState=deactivating\n"))
+		return UNIT_STOPS;
+	/* A stop kills the ExecStartPost that runs, and systemd counts that as a failure. */
+	is_stopped = strstr(lines, "\nActiveState=inactive\n") ||
+		     (strstr(lines, "\nResult=signal\n") &&
+			     has_command(lines, "\nExecStartPost=", "code=killed", "/TERM"));
+	return is_stopped && has_command(lines, "\nExecStop=", " withdraw ", word) ? UNIT_STOPPED
+										   : UNIT_SETTLED;
 }

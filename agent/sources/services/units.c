@@ -10,7 +10,7 @@
 #include "agent/base/process.h"
 #include "agent/sources/services/unit_offer.h"
 
-/* systemd is first asked this long after a port has closed. The pause then doubles, since a unit may start slowly. */
+/* systemd is first asked this long after an offer or a closed port. The pause then doubles: a unit may start slowly. */
 #define PAUSE_FIRST (250 * NSEC_PER_MSEC)
 #define PAUSE_MAX (8 * NSEC_PER_SEC)
 /* A late answer counts as none, and systemd is asked again. */
@@ -18,7 +18,7 @@
 
 struct crash {
 	uint64_t stamp;
-	bool is_replaced;
+	bool is_replaced; /* The offer is gone. That is also set if its unit was stopped. */
 };
 
 struct units {
@@ -28,6 +28,9 @@ struct units {
 	void *userdata;
 	size_t n;
 	struct crash *crashes;
+	/* The stamps of the offers whose units are known to have finished starting. */
+	size_t n_started;
+	uint64_t *started;
 	/* The sum of the stamps of the suspects: now, and when systemd was last asked. */
 	uint64_t suspects, asked;
 	nsec_t pause;
@@ -45,10 +48,42 @@ static struct crash *find_crash(const struct units *u, uint64_t stamp)
 
 /* ---- asking systemd ---- */
 
-static bool is_suspect(const struct offered *o)
+static bool may_have_crashed(const struct offered *o)
 {
 	return o->unit && o->port_state == OFFERED_PORT_CLOSED && o->state != OFFERED_CRASHED &&
 	       !o->options.primary;
+}
+
+static bool may_be_starting(const struct units *u, const struct offered *o)
+{
+	for (size_t i = 0; i < u->n_started; i++)
+		if (u->started[i] == o->stamp)
+			return false;
+	return o->unit && o->state != OFFERED_CRASHED;
+}
+
+static bool is_suspect(const struct units *u, const struct offered *o)
+{
+	return may_have_crashed(o) || may_be_starting(u, o);
+}
+
+static void take_answer(struct units *u, const struct offered *o, const char *shown)
+{
+	enum unit_course course =
+		may_be_starting(u, o) ? unit_offer_course(shown, o->unit, o->vip) : UNIT_UNKNOWN;
+
+	if (course == UNIT_STOPPED) {
+		log_notice("service %s: its unit %s was stopped before it could withdraw it",
+			o->name, o->unit);
+		*ARRAY_ADD(u->crashes, u->n) = (struct crash){o->stamp, .is_replaced = true};
+		return;
+	}
+	if (course == UNIT_SETTLED)
+		*ARRAY_ADD(u->started, u->n_started) = o->stamp;
+	if (course != UNIT_STOPS && may_have_crashed(o) && unit_offer_has_failed(shown, o->unit)) {
+		log_warning("service %s: its unit %s has crashed", o->name, o->unit);
+		*ARRAY_ADD(u->crashes, u->n) = (struct crash){o->stamp};
+	}
 }
 
 static void on_shown(void *userdata, const struct process_result *result)
@@ -57,15 +92,11 @@ static void on_shown(void *userdata, const struct process_result *result)
 	size_t before = u->n;
 
 	/* The answer may be about an earlier run of a unit that has offered again meanwhile. */
-	for (size_t i = 0; u->asked == u->suspects && i < u->own->n; i++) {
-		const struct offered *o = &u->own->list[i];
-
-		if (!is_suspect(o) || !unit_offer_has_failed(str_or(result->output, ""), o->unit))
-			continue;
-		log_warning("service %s: its unit %s has crashed", o->name, o->unit);
-		*ARRAY_ADD(u->crashes, u->n) = (struct crash){o->stamp};
-	}
+	for (size_t i = 0; u->asked == u->suspects && i < u->own->n; i++)
+		if (is_suspect(u, &u->own->list[i]))
+			take_answer(u, &u->own->list[i], str_or(result->output, ""));
 	u->process = process_free(u->process);
+	units_follow(u);
 	if (u->n > before)
 		u->changed(u->userdata);
 }
@@ -85,7 +116,7 @@ static int on_ask(sd_event_source *source, uint64_t usec, void *userdata)
 		return 0;
 	memcpy(argv, command, sizeof(command));
 	for (size_t i = 0; i < u->own->n; i++)
-		if (is_suspect(&u->own->list[i]))
+		if (is_suspect(u, &u->own->list[i]))
 			argv[n++] = u->own->list[i].unit;
 	u->asked = u->suspects;
 	(void)process_new(u->loop, &options, on_shown, u, &u->process);
@@ -114,7 +145,8 @@ void units_follow(struct units *u)
 		const struct offered *o = &u->own->list[i];
 		struct crash *c = o->state == OFFERED_CRASHED ? find_crash(u, o->stamp) : NULL;
 
-		suspects += is_suspect(o) ? o->stamp : 0;
+		suspects += may_have_crashed(o) ? o->stamp : 0;
+		suspects += may_be_starting(u, o) ? o->stamp : 0;
 		if (c && !c->is_replaced && has_successor(u->own, o)) {
 			c->is_replaced = true;
 			u->changed(u->userdata);
@@ -149,11 +181,26 @@ static void mark_crashed(struct offered_list *l, size_t i)
 	offered_remove(l, i);
 }
 
+/* Keeps only the stamps of offers that still exist. */
+static void prune_started(struct units *u, const struct offered_list *files)
+{
+	uint64_t *started = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < files->n; i++)
+		if (files->list[i].unit && !may_be_starting(u, &files->list[i]))
+			*ARRAY_ADD(started, n) = files->list[i].stamp;
+	free(u->started);
+	u->started = started;
+	u->n_started = n;
+}
+
 void units_apply(struct units *u, struct offered_list *files)
 {
 	struct crash *crashes = NULL;
 	size_t n = 0;
 
+	prune_started(u, files);
 	for (size_t i = files->n; i-- > 0;) {
 		const struct offered *o = &files->list[i];
 		const struct crash *known = o->unit ? find_crash(u, o->stamp) : NULL;
@@ -220,6 +267,7 @@ struct units *units_free(struct units *u)
 	process_free(u->process);
 	sd_event_source_disable_unref(u->ask);
 	free(u->crashes);
+	free(u->started);
 	free(u);
 	return NULL;
 }

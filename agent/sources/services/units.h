@@ -5,8 +5,12 @@
  * a unit's offer is closed, vipd asks systemd how the unit is. If it has failed, the offer is OFFERED_CRASHED, and it
  * goes when another instance works on this node.
  *
- * vipd cannot change the file, so it remembers both by the file's stamp. The next offer of the unit has another stamp.
- * The offer of a primary is left alone: its check tells which server is there, and its record must not be lost.
+ * A unit that is stopped while it starts runs no ExecStop either. So vipd also asks after each offer, until the unit has
+ * started. If it was stopped instead, and its ExecStop would have withdrawn the offer, the offer goes.
+ *
+ * vipd cannot change the file, so it remembers all that by the file's stamp. The next offer of the unit has another
+ * stamp. The offer of a primary never counts as crashed: its check tells which server is there, and its record must not
+ * be lost.
  */
 #include <systemd/sd-event.h>
 

@@ -14,11 +14,19 @@ static char *output_of(const char *const *argv)
 	return output ?: xstrdup("");
 }
 
-bool offer_unit_has_failed(const char *unit)
+static bool offer_unit_has_failed(const char *unit)
 {
 	AUTO_FREE char *shown = output_of((const char *[]){UNIT_OFFER_SHOW, unit, NULL});
 
 	return unit_offer_has_failed(shown, unit);
+}
+
+bool offer_unit_has_ended(const char *unit, const char *vip)
+{
+	AUTO_FREE char *shown = output_of((const char *[]){UNIT_OFFER_SHOW, unit, NULL});
+
+	return unit_offer_has_failed(shown, unit) ||
+	       unit_offer_course(shown, unit, vip) == UNIT_STOPPED;
 }
 
 /* In ExecStopPost, a unit has also failed if its program has answered an orderly stop with an error, or too late. */
