@@ -5,6 +5,7 @@ import contextlib
 import http.server
 import json
 import os
+import signal
 import socket
 import socketserver
 import sys
@@ -13,8 +14,8 @@ import time
 
 import pytest
 from cluster import REPO, Process, wait_until
-from services import Services
-from tagged import backends, nothing_leaves, wait_state, wait_used, wait_withheld
+from services import Services, new_boot
+from tagged import backends, nothing_leaves, used, wait_state, wait_used, wait_why, wait_withheld
 from timing import unless_stalled
 from vipctl import text_on
 
@@ -93,6 +94,30 @@ def test_a_chosen_port_that_closes_while_docker_is_away_is_no_backend(overlay):
     wait_withheld(client, "tagged:80", "may be another service's")
     with docker_runs():
         wait_used(client, "tagged:80", 1)
+
+
+@pytest.mark.overlay(nodes=2)
+@pytest.mark.parametrize("health", ["starting", "unhealthy"])
+def test_after_a_reboot_an_open_port_is_no_passed_check(overlay, health):
+    """The report of the port takes effect at once, and the news of the check only with the next table."""
+    host, client = overlay.nodes
+    services = Services(overlay)
+    with FakePodman(host) as podman:
+        podman.answers["/containers/json"][0]["Ports"][0]["PublicPort"] = 8080
+        services.start(host, docker=podman.server_address)
+        services.start(client)
+        wait_used(client, "web:80", 1)
+        host.stop(signal.SIGKILL)
+        new_boot(host)
+        podman.answers["/containers/c1/json"]["State"]["Health"] = {"Status": health}
+        services.start(host, docker=podman.server_address)
+        wait_until(lambda: [(b["listening"], b["kernel_weight"]) for b in backends(client, "web:80")] == [
+            ("unhealthy", 0)], "the report alone keeps clients away", 10)
+        wait_why(client, "web:80", "no result yet" if health == "starting" else "it is unhealthy")
+        host.stop()
+        podman.answers["/containers/c1/json"]["State"]["Health"] = {"Status": "healthy"}
+        services.start(host, docker=podman.server_address)
+        wait_until(lambda: [b["listening"] for b in used(client, "web:80")] == ["listening"], "it is used")
 
 
 class FakePodman(socketserver.ThreadingUnixStreamServer):

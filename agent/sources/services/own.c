@@ -128,6 +128,7 @@ static void load(struct own_services *o, const char *path)
 		struct offered *service = &o->all.list[i];
 
 		restore(o, *service, rebooted);
+		service->awaits_first_pass = rebooted;
 		if (rebooted)
 			memset(service->targets, 0, sizeof(service->targets));
 	}
@@ -147,12 +148,15 @@ static void carry_port(struct offered *fresh, const struct offered_list *before)
 {
 	memset(fresh->targets, 0, sizeof(fresh->targets));
 	fresh->listens_only6 = false;
+	fresh->awaits_first_pass = fresh->owner && (fresh->state == OFFERED_UNTRIED ||
+							   fresh->state == OFFERED_NEVER_PASSED);
 	for (size_t i = 0; i < before->n; i++) {
 		const struct offered *old = &before->list[i];
 
 		if (!is_same(old, fresh))
 			continue;
 		fresh->listens_only6 = old->listens_only6;
+		fresh->awaits_first_pass &= old->awaits_first_pass;
 		if (old->state != OFFERED_CRASHED)
 			fresh->port_state = old->port_state;
 		if (container_port_equal(&old->container, &fresh->container))

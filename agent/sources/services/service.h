@@ -168,6 +168,9 @@ struct offered {
 	unsigned int line;
 	char *unit;     /* The systemd unit that has offered it, or NULL. Owned by the list. */
 	uint64_t stamp; /* With `unit`: a number that changes each time that the unit offers it. */
+	/* With `owner`: the instance's checks have not passed since it appeared, or since the host booted. This is
+	 * not stored. */
+	bool awaits_first_pass;
 	enum { OFFERED_PORT_UNKNOWN, OFFERED_PORT_OPEN, OFFERED_PORT_CLOSED } port_state;
 	bool unclear; /* its pass only holds (sources/local/holds.h), and its check may have failed */
 	bool slow;    /* as in struct check_result */

@@ -242,14 +242,17 @@ struct check_result *services_checks(const struct services *s, size_t *ret_n)
 	for (size_t i = 0; i < own->n; i++) {
 		const struct offered *o = &own->list[i];
 
-		if (!o->owner || (o->state != OFFERED_FAILS && !o->unclear && !o->lease.seen.ended))
+		/* The report of the ports must tell of `awaits_first_pass`, too. Other nodes may still have a pass from
+		 * before a reboot in their tables, and a report takes effect sooner than a new table. */
+		if (!o->owner || (o->state != OFFERED_FAILS && !o->unclear && !o->lease.seen.ended &&
+					 !o->awaits_first_pass))
 			continue;
 		list[*ret_n] = (struct check_result){.protocol = o->protocol,
 			.port = o->port,
 			.state = o->unclear ? CHECK_HEALTHY : CHECK_UNHEALTHY,
 			.last = o->state,
 			.unclear = o->unclear,
-			.problem = o->unclear ? NULL : "timed out"};
+			.problem = o->unclear || o->awaits_first_pass ? NULL : "timed out"};
 		/* A service that is only stopping would keep its UDP flows, and the session cookies of a pool. */
 		if (o->lease.seen.ended) {
 			list[*ret_n].state = CHECK_UNHEALTHY;
