@@ -776,6 +776,7 @@ static int start(struct life *l)
 	struct daemon *d = &l->d;
 	const struct kernel_state *have;
 	AUTO_FREE char *events = NULL;
+	bool socket_was_left = access(d->config->socket, F_OK) == 0;
 	int r;
 
 	d->started = now_ns();
@@ -787,7 +788,7 @@ static int start(struct life *l)
 	r = open_control(d, l->loop);
 	if (r < 0)
 		return r;
-	crashes_init(&d->crashes, d->config->state_dir);
+	crashes_init(&d->crashes, d->config->state_dir, socket_was_left);
 	if (!d->config->observe)
 		fallbacks_open(
 			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public.on);

@@ -48,12 +48,16 @@ static void save(struct crashes *c, const char *boot)
 		xasprintf(HEAD "\n%s %" PRIu64 " %" PRIu64 "\n", boot, c->n, c->restarted));
 }
 
-void crashes_init(struct crashes *c, const char *state_dir)
+void crashes_init(struct crashes *c, const char *state_dir, bool socket_was_left)
 {
 	AUTO_FREE char *path = xasprintf("%s/running", state_dir);
 
 	*c = (struct crashes){.file = state_file_new(&format, path)};
 	load(c);
+	if (c->found_at_start && !socket_was_left) {
+		save(c, boot_id());
+		c->found_at_start = state_file_flush(c->file);
+	}
 	if (c->found_at_start) {
 		log_warning("the last vipd did not end cleanly: it has crashed or was killed");
 		c->n = crashes_age(c) < 0 ? 1 : c->n + 1;

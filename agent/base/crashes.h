@@ -7,6 +7,10 @@
  * While vipd runs, the state file "running" has the id of this boot. A clean stop takes the id out. The id of another
  * boot means that the host went down, which says nothing about vipd.
  *
+ * On a read-only disk the id stays. So if the file cannot be written, a crash counts only if it has left the control
+ * socket behind. Otherwise that proves nothing, because systemd removes the socket's folder when the unit stops. So if
+ * the disk is repaired between a stop and the next start, without a reboot, the stop looks like a crash.
+ *
  * A crash is missed if the host reboots before the next vipd starts, or if the disk was full all
  * along.
  */
@@ -21,7 +25,7 @@ struct crashes {
 };
 
 /* Reads the state file, and notes in it that vipd runs. Call this only when no other vipd can run. */
-void crashes_init(struct crashes *c, const char *state_dir);
+void crashes_init(struct crashes *c, const char *state_dir, bool socket_was_left);
 /* Notes in the state file that vipd has stopped cleanly. `c` may be all zeros. */
 void crashes_done(struct crashes *c);
 

@@ -79,6 +79,27 @@ def test_nor_is_a_stop_on_a_full_disk(node, tmp_path, after_crash):
         node.stop_vipd()
 
 
+def test_nor_is_a_stop_on_a_read_only_disk(node, tmp_path):
+    def has_crashed():
+        node.start_vipd(state_dir=disk)
+        return "vipd-crashed" in ids(listed(node))
+    with small_disk(tmp_path / "disk") as disk:
+        start(node, disk)
+        wait_until(lambda: subprocess.run(["mount", "-o", "remount,ro", disk]).returncode == 0, "no file is open")
+        node.stop_vipd()
+        assert not has_crashed()
+        node.kill_vipd()
+        assert has_crashed()
+        node.stop_vipd()
+
+
+def test_a_crash_counts_although_systemd_has_removed_the_socket(node):
+    start(node)
+    node.kill_vipd()
+    node.socket.unlink()
+    assert start(node) == AFTER_CRASH
+
+
 def test_a_second_vipd_that_is_refused_leaves_no_trace(node):
     start(node)
     before = (node.dir / "running").read_text()
