@@ -211,6 +211,24 @@ static void test_a_host_counts_once(void **state)
 	expect("node-without-vipd", "1 node runs no vipd: 10.0.0.2", "restart vipd");
 }
 
+/* The earlier id looks agentless, because the host has answered at its address. */
+static void test_a_rebuilt_host_shuts_down_for_good(void **state)
+{
+	struct overlay_node host = *liveness_get(w.liveness, 2), earlier = host;
+
+	earlier.id = 9;
+	earlier.status = GOSSIP_STATUS_AGENTLESS;
+	(void)liveness_node(w.liveness, &earlier, w.now);
+	host.incarnation++;
+	host.status = GOSSIP_STATUS_DOWN;
+	host.for_good = true;
+	(void)liveness_node(w.liveness, &host, w.now);
+	test_all_is_well(state);
+	earlier.incarnation += 2; /* now it is a later machine at that address */
+	(void)liveness_node(w.liveness, &earlier, w.now);
+	expect("node-without-vipd", "1 node runs no vipd: 10.0.0.2", "restart vipd");
+}
+
 /* A node also looks stalled if it has changed to an encryption key that this node lacks, so the advice must then name
  * the key. */
 static void test_a_node_is_stalled(void **state)
@@ -362,6 +380,7 @@ int main(void)
 		T(test_this_node),
 		T(test_nodes_are_down),
 		T(test_a_host_counts_once),
+		T(test_a_rebuilt_host_shuts_down_for_good),
 		T(test_a_node_is_stalled),
 		T(test_a_node_flaps),
 		T(test_links),
