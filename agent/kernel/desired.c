@@ -7,6 +7,8 @@
 
 /* Backends that become usable within this time arrive together. */
 #define TOGETHER (3 * NSEC_PER_SEC)
+/* A node that joins by a slow link can need this long to learn of all backends. */
+#define JOINING (60 * NSEC_PER_SEC)
 
 struct builder {
 	const struct desired_input *in;
@@ -143,14 +145,28 @@ static bool has_just_arrived(const struct desired_input *in, struct backend_read
 	       r.since >= in->wall_us - TOGETHER / NSEC_PER_USEC;
 }
 
+/* Returns whether the backend is old, and new only to this node, which has begun with an empty kernel. */
+static bool was_found_at_join(const struct desired_input *in, struct backend_readiness r)
+{
+	return !r.changed && r.usable_since && r.usable_since + JOINING >= in->now &&
+	       r.since + in->slow_start / NSEC_PER_USEC <= in->wall_us;
+}
+
 static bool is_young(
 	const struct desired_input *in, const struct vip *vip, const struct judgement *j)
 {
-	for (size_t i = 0; i < vip->n_backends && in->wall_us; i++)
-		if (j->backends[i].weight > 0 &&
-			!has_just_arrived(in, readiness_get(in->readiness, vip, &vip->backends[i])))
-			return false;
-	return in->wall_us > 0;
+	bool arrived = in->wall_us > 0, found = arrived;
+
+	for (size_t i = 0; i < vip->n_backends && (arrived || found); i++) {
+		struct backend_readiness r;
+
+		if (j->backends[i].weight == 0)
+			continue;
+		r = readiness_get(in->readiness, vip, &vip->backends[i]);
+		arrived &= has_just_arrived(in, r);
+		found &= was_found_at_join(in, r);
+	}
+	return arrived || found;
 }
 
 /* A server that has left the table may still take writes. It does not drain while another one is the primary. */

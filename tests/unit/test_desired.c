@@ -794,6 +794,61 @@ static void test_tasks_that_become_healthy_together_share_alike(void **state)
 	liveness_free(liveness);
 }
 
+/* A node with an empty kernel learns of one backend at 100 s, and of a second one at `second`, whose node says that it
+ * has listened for `age` seconds. Returns whether both then have the same weight. */
+static bool join_alike(nsec_t second, uint64_t age, bool is_joined)
+{
+	struct liveness *liveness = liveness_new(&(struct health_options){.confirm = 15 * NSEC_PER_SEC});
+	const struct node node = {.address = addr("10.0.0.1")};
+	struct pair p = {.readiness = readiness_new(liveness, &node)};
+	struct overlay_node host = {.id = 5, .incarnation = 1, .status = GOSSIP_STATUS_UP, .n_addresses = 1};
+	struct port_word words[2];
+	uint8_t bytes[200];
+	bool alike;
+
+	host.addresses[0] = addr("10.0.0.5");
+	(void)liveness_node(liveness, &host, NSEC_PER_SEC);
+	for (uint16_t t = 0; t < 2; t++) {
+		const nsec_t now = (t ? second : 100) * NSEC_PER_SEC;
+		const struct vip_backend b = backend("10.0.0.5", 31000 + t, "10.0.0.5");
+		const struct ports report = {.life = 1, .n = t + 1U, .words = words};
+		struct desired *d;
+
+		p.backends[0][t] = p.backends[1][t] = b;
+		words[t] = (struct port_word){b.address, b.port, IPPROTO_TCP, .state = PORT_LISTENING,
+			.task = listener_task(b.task), .since = wall_us() - (t ? age : 3600) * 1000000};
+		p.vips[t] = vip("1.2.3.4", 80, p.backends[t], t + 1U);
+		p.tables[t] = (struct vip_table){.n_vips = 1, .vips = &p.vips[t],
+			.incomplete = is_joined ? 0 : TABLE_SERVICES};
+		pass_time_until(p.readiness, now);
+		readiness_set_table(p.readiness,
+			&(struct readiness_table){.table = &p.tables[t], .have = &(struct kernel_state){0}}, now);
+		assert_int_equal(readiness_set_document(p.readiness, 5, bytes,
+			ports_encode(&report, bytes, sizeof(bytes)), now), 0);
+		d = one_with(p.vips[t], "10.0.0.1",
+			&(struct desired_input){.table = &p.tables[t], .readiness = p.readiness, .have = p.have,
+				.now = now, .wall_us = wall_us(), .slow_start = 10 * NSEC_PER_SEC});
+		kernel_state_free(p.have);
+		p.have = STEAL(d->want);
+		desired_free(d);
+	}
+	assert_true(p.have->services[0]->destinations[1].weight > 0);
+	alike = p.have->services[0]->destinations[0].weight == p.have->services[0]->destinations[1].weight;
+	kernel_state_free(p.have);
+	readiness_free(p.readiness);
+	liveness_free(liveness);
+	return alike;
+}
+
+static void test_a_slow_join_gives_old_backends_no_slow_start(void **state)
+{
+	assert_true(join_alike(102, 3600, false));
+	assert_true(join_alike(120, 3600, false));
+	assert_false(join_alike(120, 1, false));    /* it is really new */
+	assert_false(join_alike(120, 3600, true));  /* it was offered only now */
+	assert_false(join_alike(200, 3600, false)); /* the first one has had many connections meanwhile */
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -808,6 +863,7 @@ int main(void)
 		cmocka_unit_test(test_ports),
 		cmocka_unit_test(test_sharing),
 		cmocka_unit_test(test_tasks_that_become_healthy_together_share_alike),
+		cmocka_unit_test(test_a_slow_join_gives_old_backends_no_slow_start),
 	};
 
 	return cmocka_run_group_tests_name("desired", tests, NULL, NULL);
