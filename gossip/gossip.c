@@ -822,6 +822,7 @@ void gossip_stats(const struct gossip *g, struct gossip_stats *ret)
 	ret->digest = g->digest;
 	ret->self = g->self_state;
 	ret->loss_permille = (uint64_t)g->loss * 1000 >> 16;
+	ret->n_lossy = loss_list(g, ret->lossy);
 	ret->lateness = g->lateness;
 	if (g->now - g->answered > ANSWERS_GAP)
 		ret->answered_since = 0;

@@ -45,6 +45,7 @@ enum {
 	GOSSIP_MEMBERS_MAX = 65000, /* dense 16-bit indices name members */
 	GOSSIP_NEIGHBOURS_MAX = 12, /* active view: target 8, ceiling for those in need 12 */
 	GOSSIP_LINKS_MAX = 32,      /* active, opening and being greeted together; one bit each */
+	GOSSIP_LOSSY_MAX = 16,      /* peers whose loss is followed: the neighbours, and some former ones */
 	GOSSIP_LOST_MAX = 16,       /* lost neighbours that a record speaks of */
 	GOSSIP_METADATA_MAX = 512,  /* bytes of metadata in a record: a record fits a datagram */
 	GOSSIP_DATAGRAM_MAX = 1152, /* bytes in a packet effect: 1,200 with 44 of encryption */
@@ -320,6 +321,9 @@ struct gossip_stats {
 	uint64_t digest; /* equal digests mean equal tables */
 	enum gossip_self self;
 	unsigned loss_permille;
+	/* The ids of the neighbours to which a fifth of the packets get lost. Their links may be broken just now. */
+	size_t n_lossy;
+	uint64_t lossy[GOSSIP_LOSSY_MAX];
 	nsec_t lateness; /* of the own loop while it runs, allowed for in every time-out */
 	nsec_t answered_since; /* other processes have answered all this time; 0: none does */
 	nsec_t round_trip;     /* of their last answer */

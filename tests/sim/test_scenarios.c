@@ -258,6 +258,44 @@ static void test_lossy_one_judges_nobody(void **state)
 	}
 }
 
+/* Returns how many ends of links call their link lossy. */
+static unsigned count_lossy(struct sim *s)
+{
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < sim_size(s); i++) {
+		struct gossip_stats stats = {0};
+
+		if (sim_gossip(s, i))
+			gossip_stats(sim_gossip(s, i), &stats);
+		n += stats.n_lossy;
+	}
+	return n;
+}
+
+static void stays_lossy(struct sim *s, unsigned n_ends, nsec_t duration)
+{
+	for (nsec_t t = 0; t < duration; t += 20 * MSEC) {
+		assert_int_equal(count_lossy(s), n_ends);
+		sim_run(s, 20 * MSEC);
+	}
+}
+
+static void test_both_ends_call_a_link_lossy_for_as_long_as_it_is(void **state)
+{
+	for (unsigned seed = 1; seed <= SEEDS(10); seed++) {
+		struct sim *s = cluster(2, seed);
+
+		sim_loss(s, 1.0 / 3);
+		sim_run(s, 30 * SEC);
+		stays_lossy(s, 2, 60 * SEC);
+		sim_loss(s, 0);
+		sim_run(s, 20 * SEC);
+		stays_lossy(s, 0, SEC);
+		sim_free(s);
+	}
+}
+
 static void test_half_and_half(void **state)
 {
 	struct sim *s = cluster(30, 6);
@@ -1632,6 +1670,7 @@ int main(void)
 		cmocka_unit_test(test_host_pause_is_nothing),
 		cmocka_unit_test(test_isolated_judges_nobody),
 		cmocka_unit_test(test_lossy_one_judges_nobody),
+		cmocka_unit_test(test_both_ends_call_a_link_lossy_for_as_long_as_it_is),
 		cmocka_unit_test(test_half_and_half),
 		cmocka_unit_test(test_one_way_cut_breaks_only_links),
 		cmocka_unit_test(test_udp_blocked),

@@ -279,10 +279,11 @@ static void test_links(void **state)
 	expect("udp-blocked", "no UDP from this node reaches port 61420 of 10.0.0.2",
 		"out here and in there");
 	n[0] = (struct gossip_neighbour){.id = 2, .loss_permille = 500};
-	n[1].loss_permille = 20;
+	test_all_is_well(state); /* as just after a restart */
+	w.snapshot.stats.lossy[w.snapshot.stats.n_lossy++] = 2;
 	expect("packet-loss", "packets get lost on 1 of this node's 3 links",
 		"the network of those nodes");
-	n[1].loss_permille = 300;
+	w.snapshot.stats.lossy[w.snapshot.stats.n_lossy++] = 3;
 	expect("packet-loss", "probably here", "this node's network");
 }
 
