@@ -26,5 +26,5 @@ enum unit_course {
 	UNIT_SETTLED, /* The unit runs, has crashed, or has ended and means to leave its offer. */
 };
 /* Returns what the output of UNIT_OFFER_SHOW means for the unit's offer of `vip`. It misses a `withdraw` that is in a
- * script, or has the VIP from a variable. */
+ * script, or has the VIP from a variable, and the stop of a unit whose KillSignal is not TERM. */
 enum unit_course unit_offer_course(const char *shown, const char *unit, const char *vip);
