@@ -7,6 +7,7 @@
  *   publish SERVICE ADDRESS PORT WISH     a task that publishes itself (agent/ingress/labels/wish.h)
  *   apply [now | some]        all tasks since the last apply; "now": a reload is allowed; "some": only what has changed is
  *                             compared
+ *   apply proven              as "now", but HAProxy does not check the configuration first
  *   check FILE                what HAProxy says against a pool
  *
  * The last two answer by a line. FOLDER/haproxy.sock and FOLDER/master.sock are HAProxy's sockets.
@@ -126,8 +127,9 @@ static void apply(const struct haproxy_settings *settings, const char *how)
 	wish.tasks = wanted;
 	wish.memory = memory = memory ? memory : haproxy_memory_new();
 	wish.thorough = strcmp(how, "some") != 0;
+	wish.proven = strcmp(how, "proven") == 0;
 	since = now_ns();
-	r = haproxy_apply(settings, &wish, strcmp(how, "now") == 0);
+	r = haproxy_apply(settings, &wish, wish.proven || strcmp(how, "now") == 0);
 	printf("%s reloaded=%d commands=%zu us=%llu %s\n", outcomes[r.outcome], r.reloaded,
 		r.n_commands, (unsigned long long)((now_ns() - since) / NSEC_PER_USEC),
 		str_or(r.error, ""));

@@ -2,11 +2,13 @@
 """Pools on a real HAProxy, with real tasks and clients: apply_pools.c does what vipd would do, and this file counts the
 requests that fail meanwhile."""
 import json
+import pathlib
 import re
 import shutil
 import signal
 import socket
 import subprocess
+import tempfile
 import time
 
 import pytest
@@ -234,6 +236,22 @@ def test_only_haproxy_finds_the_mistake(ingress):
     file.write_text(json.dumps(pool(miscStrs=["http-request fly"])))
     error = ingress.ask(f"check {file}")
     assert "pool-lb.cfg:" in error and "fly" in error
+
+
+def test_no_reload_reads_a_file_that_has_become_private(ingress):
+    with tempfile.NamedTemporaryFile() as file:
+        page = pathlib.Path(file.name)
+        page.write_text("public")
+        page.chmod(0o644)
+        lines = [f"http-request return status 200 content-type text/plain file {page}"]
+        ingress.set_pool(pool(miscStrs=lines))
+        ingress.apply()
+        ingress.start()
+        ingress.set_pool(pool(miscStrs=[*lines, "option forwardfor"]))
+        page.chmod(0o600)
+        page.write_text("private")
+        assert "the user haproxy may not read" in ingress.ask("apply proven")
+        assert ingress.client.run(["curl", "-s", f"http://{ingress.node.address}/"]).stdout == "public"
 
 
 def test_sticky(ingress):
