@@ -160,6 +160,8 @@ static void on_fact(void *userdata, uint64_t node, const char *key)
 {
 	struct balancer *b = userdata;
 
+	if (node == DOCUMENT_OF_CLUSTER && pools_is_key(key))
+		b->pools_changed_at = now_ns();
 	if (pools_is_key(key) || strcmp(key, MAINTAINER_DOCUMENT) == 0)
 		balancer_arm(b, now_ns() + GATHER);
 }

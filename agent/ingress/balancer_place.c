@@ -177,6 +177,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	struct balancer *b = round->balancer;
 	struct instance *i = find(b, p->name);
 	struct placement place;
+	nsec_t tasks_due;
 
 	if (strcmp(p->role, balancer_role(b->config)) != 0)
 		return;
@@ -204,6 +205,11 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	 * assumed. So decide again. */
 	b->needs_another_job |= i->leave_at != 0;
 	i->leave_at = 0;
+	tasks_due = balancer_awaits_tasks_until(b, i, p);
+	if (now_ns() < tasks_due) {
+		balancer_arm(b, tasks_due);
+		return;
+	}
 	take_document(i, p, version);
 	pool_leftovers_update(b->leftovers, p);
 }

@@ -53,6 +53,7 @@ struct balancer {
 	struct node_report report;
 	nsec_t started;
 	nsec_t settles_at; /* When the wait after the start (SETTLE) ends; 0 once it has ended. */
+	nsec_t pools_changed_at; /* When this node last got a new document of any pool. */
 	/* Since when this node has been cut off, or in a small partition; 0 if it is neither. */
 	nsec_t doubts_since;
 	/* When this node can expect to have the other nodes' reports again, after it was cut off. */

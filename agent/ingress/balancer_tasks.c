@@ -5,6 +5,12 @@
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/tasks.h"
 #include "agent/ingress/vips.h"
+#include "agent/table/names.h"
+
+/* The tasks for a new service of a pool come a moment after its document, because a master must be asked for them.
+ * A table does not say which documents it was made for, so a service without tasks waits for all of this time. It is
+ * less than vipctl waits for a change. If a master needs longer, the service answers 503 meanwhile. */
+#define TASKS_WAIT (3 * NSEC_PER_SEC)
 
 /* Returns whether this node has the pool to which a service belongs. The service "lb.web/service1" belongs to the pool
  * "lb". */
@@ -121,4 +127,61 @@ bool balancer_is_affected(const struct balancer *b, const struct table_change *c
 	if (old->pools == new->pools)
 		return false;
 	return !old->pools || !new->pools || !vip_table_equal(old->pools, new->pools);
+}
+
+static bool has_tasks_for(const struct vip_table *services, const char *group)
+{
+	for (size_t i = 0; services && i < services->n_vips; i++) {
+		const char *name = str_or(services->vips[i].name, "");
+
+		if (names_bare_length(name) == strlen(group) && str_starts_with(name, group))
+			return true;
+	}
+	return false;
+}
+
+static bool selects_tasks_at(const struct pool_backend *b, size_t service)
+{
+	return b && service < b->n_services && !b->services[service].vip &&
+	       b->services[service].endpoint->type != POOL_ADDRESS;
+}
+
+/* Returns whether `p` adds services that select tasks to the version in force, and the table has none of them. One is
+ * enough, because they all come with the same table. */
+static bool lacks_new_services(
+	const struct vip_table *table, const struct instance *i, const struct pool *p)
+{
+	AUTO_FREE char *error = NULL;
+	struct pool *old = i->text ? pool_parse(i->text, strlen(i->text), &error) : NULL;
+	bool adds = false, has_any = false;
+
+	for (size_t k = 0; k < p->haproxy->n_backends && !has_any; k++) {
+		const struct pool_backend *b = &p->haproxy->backends[k];
+		const struct pool_backend *was =
+			old ? pool_find_backend(old->haproxy, b->name) : NULL;
+
+		for (size_t n = 0; n < b->n_services; n++) {
+			AUTO_FREE char *group = NULL;
+
+			if (!selects_tasks_at(b, n) || selects_tasks_at(was, n))
+				continue;
+			group = haproxy_group_name(p, b, n);
+			adds = true;
+			has_any |= has_tasks_for(table ? table->pools : NULL, group);
+		}
+	}
+	pool_free(old);
+	return adds && !has_any;
+}
+
+nsec_t balancer_awaits_tasks_until(
+	const struct balancer *b, const struct instance *i, const struct pool *p)
+{
+	nsec_t until = b->pools_changed_at + TASKS_WAIT;
+
+	if (b->config->source_kind == SOURCE_NONE || !pool_selects_tasks(p))
+		return 0;
+	if (!i->text && (!b->table || b->table->lacks & TABLE_TASKS))
+		return b->started + SETTLE_MAX;
+	return now_ns() < until && lacks_new_services(b->table, i, p) ? until : 0;
 }

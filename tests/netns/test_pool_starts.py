@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A pool reaches its node before the tasks that it selects, because a master of Mesos must be asked for these."""
+import contextlib
+import json
+import signal
+import time
+
+import pytest
+from cluster import VIPCTL, wait_until
+from public import Public
+from timing import unless_stalled
+
+REFUSED = "000"  # curl's status without a connection
+
+
+@contextlib.contextmanager
+def paused_master(cluster):
+    cluster.master_process.send(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        cluster.master_process.send(signal.SIGCONT)
+
+
+def put(public, verb, backend, app="/web", name="lb", port=80):
+    file = public.cluster.dir / f"{backend}.json"
+    file.write_text(json.dumps({"name": name, "haproxy": {
+        "frontends": [{"bindPort": port, "linkBackend": {"defaultBackend": backend}}],
+        "backends": [{"name": backend, "services": [
+            {"marathon": {"serviceID": app}, "endpoint": {"portName": "http"}}]}]}}))
+    public.client.spawn(backend, [VIPCTL, f"--socket={public.client.socket}", "pool", verb, file])
+
+
+def answers_for(public, seconds):
+    end, answers = time.monotonic() + seconds, {public.get("any")}
+    while time.monotonic() < end:
+        answers.add(public.get("any"))
+    return answers
+
+
+@pytest.mark.quick
+def test_a_new_backend_goes_into_force_with_its_tasks(own_cluster):
+    own_cluster.deploy("/web")
+    public = Public(own_cluster, kernel="none")
+    public.start_nodes()
+    put(public, "create", "idle", "/none", "idle", 81)
+    wait_until(lambda: public.get("any", port=81) == "503", "a pool without tasks starts, too")
+    file = public.folder / "config/pool-lb.cfg"
+    for verb, backend in ("create", "first"), ("update", "renamed"):
+        before, since = public.get("any"), time.monotonic()
+        with paused_master(own_cluster):
+            put(public, verb, backend)
+            answers = answers_for(public, 1.5)
+        with unless_stalled(since):
+            assert answers == {before}
+        wait_until(lambda b=backend: file.exists() and f"lb.{b}" in file.read_text(), "HAProxy gets the backend")
+        wait_until(lambda: "web" in public.get("any"), "the task answers")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("master_returns", [True, False])
+def test_a_node_without_any_table_of_tasks_waits_longer(own_cluster, master_returns):
+    own_cluster.deploy("/web")
+    public, since = Public(own_cluster, kernel="none"), time.monotonic()
+    with paused_master(own_cluster):
+        public.start_nodes()
+        put(public, "create", "first")
+        answers = answers_for(public, 8)
+        with unless_stalled(since):
+            assert answers == {REFUSED}
+        if not master_returns:
+            wait_until(lambda: public.get("any") == "503", "the pool starts without Mesos", 60)
+    wait_until(lambda: "web" in public.get("any"), "the task answers")
