@@ -4,8 +4,6 @@
 #include <errno.h>
 #include <pthread.h>
 
-#include "agent/base/array.h"
-#include "agent/base/node.h"
 #include "agent/base/queue.h"
 #include "agent/ingress/acme/hosts.h"
 #include "agent/ingress/haproxy/binds.h"
@@ -303,9 +301,8 @@ static bool has_remote_raw_server(const struct job *j, const char *pool, const s
 	for (size_t i = 0; i < have->n_raw; i++) {
 		const struct raw_server *s = &have->raw[i];
 
-		if (str_starts_with(s->backend, prefix) && s->has_passed &&
-			node_is_usable(&s->address) &&
-			!addresses_include(j->own, j->n_own, &s->address))
+		if (str_starts_with(s->backend, prefix) &&
+			faults_raw_server_works(s, j->own, j->n_own))
 			return true;
 	}
 	return false;
@@ -323,7 +320,8 @@ static void find_faults(struct job *j)
 		struct pool *p = i->text ? pool_parse(i->text, strlen(i->text), &error) : NULL;
 
 		if (p) {
-			i->faults = faults_find(j->settings.folder, p, have, j->tasks);
+			i->faults = faults_find(
+				j->settings.folder, p, have, j->tasks, j->own, j->n_own);
 			i->has_raw_server = has_remote_raw_server(j, p->name, have);
 			unreached_update(&i->unreached, p->name, have, j->tasks, now_ns());
 			unreached_report(&i->unreached, &i->faults);

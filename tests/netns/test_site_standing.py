@@ -4,10 +4,11 @@ import collections
 import datetime
 import json
 import re
+import time
 import types
 
 import pytest
-from cluster import VIPCTL, ask_vipd, listening_ports, wait_until
+from cluster import HELLOWORLD, VIPCTL, ask_vipd, listening_ports, wait_until
 from public import Public
 from sites import DAY, SHOP, Signer, Sites
 
@@ -291,3 +292,35 @@ def test_every_view_names_the_server_that_gives_some_errors(sites):
         assert re.match(words, text)
     labels = f'pool="public",backend="{SHOP}",host="{host}",server="{server}"'
     assert f"vipd_pool_server_recent_5xx{{{labels}}} " in ask_vipd(sites.public.socket, "/metrics")[1].decode()
+
+
+@pytest.mark.parametrize("where, check, standing", [
+    ("remote", "check", "degraded"),
+    pytest.param("remote", "", "down", marks=pytest.mark.long),
+    pytest.param("local", "check", "down", marks=pytest.mark.long)])
+def test_only_a_raw_backup_serves(own_cluster, where, check, standing):
+    """The service's port is closed. A backup on the pool's own host is mostly a page about the outage."""
+    public = Public(own_cluster, kernel="none", services_dir=own_cluster.dir / "services")
+    (own_cluster.dir / "services").mkdir()
+    (own_cluster.dir / "services/web.conf").write_text("[web]\nvip = web:8080\n")
+    host = public.client if where == "remote" else public.node
+    backup = host.spawn("backup", [HELLOWORLD, "-listen", ":8081", "-host", "backup"])
+    public.start_nodes()
+    (own_cluster.dir / "pool.json").write_text(json.dumps({"name": "lb", "haproxy": {
+        "frontends": [{"bindPort": 80, "linkBackend": {"map": [{"hostEq": SHOP, "backend": "web"}]}}],
+        "backends": [{"name": "web", "services": [{"vip": "web:8080"}],
+                      "miscStrs": [f"server last {host.address}:8081 backup {check}"]}]}}))
+    public.client.vipctl("pool", "create", own_cluster.dir / "pool.json", json=False)
+
+    def pool_status():
+        return public.client.vipctl("pool", "status", "lb", json=False)
+    wait_until(lambda: "backup" in public.get(SHOP), "the backup serves")
+    time.sleep(4)  # vipd reads HAProxy's checks every 3 s.
+    wait_standing([public.client], standing)
+    if standing == "down":
+        wait_until(lambda: "raw line" in " ".join(pool_status().stdout.split()), "vipd says why it does not count")
+    else:
+        wait_until(lambda: pool_status().returncode == 0, "the backend is not down")
+    backup.kill()
+    wait_standing([public.client], "down")
+    assert pool_status().returncode == 1

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/haproxy/faults.h"
 
+#include "agent/base/array.h"
+#include "agent/base/node.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/haproxy.h"
 #include "agent/ingress/haproxy/naming.h"
@@ -15,6 +17,7 @@
 /* The numbers of one backend's servers, by the result of HAProxy's health checks. */
 struct tally {
 	size_t n_working, n_failing, n_unchecked;
+	bool has_raw; /* A raw line names a server that HAProxy has in service. */
 	/* Why the backend may be down, such as the failure of its first server with a fixed address; can be NULL. */
 	char *why;
 };
@@ -75,6 +78,12 @@ static void conclude(struct pool_faults *faults, const char *name, struct tally 
 		return;
 	if (t->n_unchecked)
 		add(faults, POOL_FAULT_UNCHECKED, name, xstrdup("HAProxy has not checked it yet"));
+	else if (t->has_raw)
+		add(faults, POOL_FAULT_DOWN, name,
+			xasprintf("%s%sonly a raw line's server takes requests; that counts as "
+				  "working "
+				  "if it is on another host and passes a check",
+				str_or(why, ""), why ? ", and " : ""));
 	else if (why)
 		add(faults, POOL_FAULT_DOWN, name, STEAL(why));
 	else if (t->n_failing)
@@ -92,24 +101,35 @@ static bool is_used(const struct pool_haproxy *h, const struct pool_backend *b)
 	return false;
 }
 
-static bool has_raw_server(
-	const struct pool *p, const struct pool_backend *b, const struct slots *have)
+bool faults_raw_server_works(const struct raw_server *s, const struct ip_addr *own, size_t n_own)
+{
+	return s->has_passed && node_is_usable(&s->address) &&
+	       !addresses_include(own, n_own, &s->address);
+}
+
+/* Sets `has_raw` in the tally. Returns whether one of the backend's raw servers works. */
+static bool count_raw(const struct pool *p, const struct pool_backend *b, const struct slots *have,
+	const struct ip_addr *own, size_t n_own, struct tally *t)
 {
 	AUTO_FREE char *name = xasprintf("%s.%s", p->name, b->name);
+	bool works = false;
 
 	for (size_t i = 0; i < have->n_raw; i++)
-		if (strcmp(have->raw[i].backend, name) == 0)
-			return true;
-	return false;
+		if (strcmp(have->raw[i].backend, name) == 0) {
+			t->has_raw = true;
+			works |= faults_raw_server_works(&have->raw[i], own, n_own);
+		}
+	return works;
 }
 
 /* Adds the backend's faults to the pool's report. Returns whether a frontend uses the backend, and one of its servers
  * works or has not been checked yet. */
 static bool look_at_backend(struct pool_faults *faults, const struct pool *p,
-	const struct pool_backend *b, const struct slots *have)
+	const struct pool_backend *b, const struct slots *have, const struct ip_addr *own,
+	size_t n_own)
 {
 	struct tally t = {0};
-	bool works;
+	bool raw_works = count_raw(p, b, have, own, n_own, &t), works;
 
 	for (size_t i = 0; i < b->n_services; i++) {
 		AUTO_FREE char *group = haproxy_group_name(p, b, i);
@@ -120,7 +140,7 @@ static bool look_at_backend(struct pool_faults *faults, const struct pool *p,
 		else
 			count_tasks(faults, slots_find(have, group), &t);
 	}
-	t.n_working += !b->n_services && has_raw_server(p, b, have);
+	t.n_working += raw_works || (!b->n_services && t.has_raw);
 	works = (t.n_working || t.n_unchecked) && !b->moved_to && is_used(p->haproxy, b);
 	/* A backend without services may answer by a redirect or by the operator's own HAProxy lines. It is not
 	 * reported as down, but does not make this function return true either. */
@@ -159,7 +179,8 @@ static bool look_at_application(struct pool_faults *faults, const struct pool *p
 }
 
 struct pool_faults faults_find(const char *folder, const struct pool *pool,
-	const struct slots *have, const struct slots *tasks)
+	const struct slots *have, const struct slots *tasks, const struct ip_addr *own,
+	size_t n_own)
 {
 	struct pool_faults faults = {0};
 	struct spares *spares = haproxy_read_spares(folder, pool->name);
@@ -168,7 +189,8 @@ struct pool_faults faults_find(const char *folder, const struct pool *pool,
 	bool works = false;
 
 	for (size_t i = 0; i < pool->haproxy->n_backends; i++)
-		works |= look_at_backend(&faults, pool, &pool->haproxy->backends[i], have);
+		works |= look_at_backend(
+			&faults, pool, &pool->haproxy->backends[i], have, own, n_own);
 	spares->is_frozen = true;
 	(void)spares_place(spares, wanted);
 	for (size_t i = 0; spares_get_place(spares, wanted, i, &place); i++)

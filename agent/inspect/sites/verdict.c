@@ -143,6 +143,10 @@ static struct fault check_target(
 		f = (struct fault){down ? VERDICT_DOWN : s->verdict,
 			TEXT(in, "its service is %s: %s", verdict_text(s->verdict),
 				standing_words(s).text)};
+		/* The node would report the backend as down if the raw server did not work. */
+		if (s->verdict == VERDICT_DOWN && t->has_raw_server && !down &&
+			!n->report.faults.incomplete)
+			f.verdict = VERDICT_DEGRADED;
 		standing_blame(s, culprits_of(in, &f));
 		return f;
 	}

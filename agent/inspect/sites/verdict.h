@@ -12,6 +12,7 @@
  *	degraded  it fails on some nodes or paths, its last visitors have failed, or its certificate cannot be renewed from its file
  *
  * A backend that a pool reaches only by `defaultBackend`, a path or `hostReg` is no site.
+ * A site whose service is down is degraded while a raw server works (ingress/haproxy/faults.h).
  * A site whose only visitor keeps asking for a broken page is degraded.
  * If a backend's own certificate expires, the site is down, but `vipctl why` speaks only of a failed check.
  *
