@@ -3,11 +3,12 @@
 import json
 import re
 import shutil
+import signal
 import time
 
 import pytest
 from cluster import BUILD, HELLOWORLD, VIPCTL, Cluster, wait_until
-from public import reloads, start_haproxy
+from public import ask_haproxy, reloads, start_haproxy
 
 
 class Balancer:
@@ -77,6 +78,41 @@ def test_a_late_reload_succeeds_and_servers_follow_meanwhile(balancer):
     balancer.hold.unlink()
     balancer.wait_serving(81)
     assert len(balancer.servers(81)) == 1 and balancer.count_reloads() == 1
+
+
+@pytest.mark.long
+def test_applications_with_labels_follow_meanwhile(balancer):
+    """The reload gives the backend of `gone` away. `heir` must not get the requests for `gone` in the old process."""
+    node = balancer.node
+
+    def offer(name, *ports):
+        (node.dir / f"{name}.conf").write_text("".join(
+            f"[{name}{port}]\nvip = {name}:80\nport = {port}\nhost = {name}.example.com\n" for port in ports))
+        node.vipd.send(signal.SIGHUP)
+
+    def servers(name):
+        command = ["curl", "-sf", "-H", f"Host: {name}.example.com", f"http://{node.address}:90/"]
+        return set(re.findall(r"web(\d+)", "".join(node.run(command, check=False).stdout for _ in range(4))))
+
+    (node.dir / "apps.json").write_text(json.dumps(
+        {"name": "apps", "haproxyGroups": ["external"], "haproxy": {"frontends": [{"bindPort": 90}]}}))
+    node.vipctl("pool", "create", node.dir / "apps.json", json=False)
+    for name in "gone", "stays":
+        offer(name, 8080)
+        wait_until(lambda name=name: servers(name) == {"8080"}, f"{name} is published")
+    offer("gone")
+    wait_until(lambda: not servers("gone"), "its route is removed")
+    balancer.hold.touch()
+    balancer.put("update", 81)
+    wait_until(lambda: "finished its reload" in str(node.api("/v1/pools")), "vipd has stopped waiting", 60, 0.2)
+    offer("heir", 8081)
+    offer("stays", 8081)
+    wait_until(lambda: servers("stays") == {"8081"}, "the old process follows the application")
+    assert ":8081" not in ask_haproxy(balancer.folder / "haproxy.sock", "show servers conn apps.app:1")
+    offer("stays")
+    wait_until(lambda: not servers("stays"), "and its end")
+    balancer.hold.unlink()
+    wait_until(lambda: servers("heir") == {"8081"}, "the new application comes with the new process")
 
 
 @pytest.mark.long

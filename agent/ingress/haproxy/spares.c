@@ -224,6 +224,18 @@ static bool is_too_open(const struct spare *b, const struct app *a)
 	       (strstr(a->options, "\"allow\":") && !strstr(b->options, "\"allow\":"));
 }
 
+bool spares_keep_place(const struct spares *before, const struct spares *after, size_t place)
+{
+	const struct spare *a, *b;
+
+	if (place >= before->n || place >= after->n)
+		return false;
+	b = &before->list[place];
+	a = &after->list[place];
+	return a->service && str_equal(b->service, a->service) &&
+	       !is_too_open(b, &(struct app){.options = a->options, .certificate = a->certificate});
+}
+
 /* The last backend of each service. */
 struct index {
 	struct arena *arena;

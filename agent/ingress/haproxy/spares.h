@@ -48,6 +48,10 @@ char *spares_write(const struct spares *s);
 /* "/my/app:0" of the backend "app:17"; NULL: nobody's. */
 const char *spares_application(const struct spares *s, const char *backend);
 
+/* Whether the backend with this index serves the same application `before` and `after` a reload, and lets in nobody
+ * before whom it keeps out afterwards by a password, TLS or `allow`. */
+bool spares_keep_place(const struct spares *before, const struct spares *after, size_t place);
+
 /* The wish (wish.h) that this backend fits, with these routes; NULL: its options are damaged. Caller frees. */
 char *spares_wish(const struct spare *s, const char *const *routes, size_t n_routes);
 
