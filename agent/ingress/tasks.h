@@ -24,6 +24,9 @@ struct tasks_input {
  * Drained ones, and those that do not listen, get nothing new (SLOT_OFF) while others can take connections. A task that
  * is not out (judge.h), as while its host pauses, keeps the requests with its cookie (SLOT_DRAINS). False: there are
  * more than TASKS_MAX.
+ *
+ * While no task is known to work, all of the best rank get requests, or else every request would fail. A request can then
+ * use up its three tries on tasks that do not listen yet.
  */
 bool tasks_add(const struct tasks_input *in, const struct vip *service, struct slots *to);
 /* The same for any VIP of the table, in a group of this name. */

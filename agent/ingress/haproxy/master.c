@@ -75,7 +75,8 @@ static struct reload_counts wait_for_master(const struct haproxy_settings *setti
 	return n;
 }
 
-/* Reloads HAProxy, which has reloaded `n_before` times so far, and waits a while for it to run `structure`. */
+/* Reloads HAProxy, which has reloaded `n_before` times so far, and waits a while for it to run `structure`. The master
+ * of HAProxy 2.6 only counts failures, so one that cannot fork seems to refuse the configuration. */
 static enum attempt reload(
 	const struct haproxy_settings *settings, const char *structure, int n_before)
 {
