@@ -14,6 +14,9 @@
 /* A node that could not start a pool remembers the failure for this time, and meanwhile leaves the pool to other
  * nodes. */
 #define FAILURE_BACKOFF (60 * NSEC_PER_SEC)
+/* A node that is apart from the cluster decides again after this time. No news from other nodes prompts it, and it can
+ * become stranded just because its attempt to join ends. */
+#define APART_AGAIN (2 * NSEC_PER_SEC)
 
 /* The inputs that all pools share during one call of balancer_place(). */
 struct round {
@@ -267,8 +270,10 @@ void balancer_place(struct balancer *b)
 
 	b->was_drained_alone = balancer_sight(b) == SIGHT_ALONE &&
 			       (b->was_drained_alone || balancer_is_drained(b));
-	if (has_pool_with_address(b) && stranded_is_apart(&round.stranded, true))
+	if (has_pool_with_address(b) && stranded_is_apart(&round.stranded, true)) {
 		round.tasks = balancer_find_tasks(b);
+		balancer_arm(b, now_ns() + APART_AGAIN);
+	}
 	for (size_t i = 0; i < b->n && !b->job; i++)
 		b->instances[i].wanted = false;
 	addresses_begin(b->addresses);

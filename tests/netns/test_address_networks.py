@@ -162,11 +162,13 @@ def test_it_leaves_a_holder_that_loses_one_network(address, network, how, words)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("address", [SHARED, SHARED6])
-def test_it_leaves_a_holder_whose_vipd_has_restarted_in_the_split(address):
+@pytest.mark.parametrize("address, after", [(SHARED, 0), (SHARED, 4), (SHARED6, 4)])
+def test_it_leaves_a_holder_whose_vipd_has_restarted_in_the_split(address, after):
+    """After 4 s, HAProxy's checks fail before the new vipd has given up joining."""
     with Site(address) as site:
         holder, spare = site.open()
         site.set_port(holder, "private", "nomaster")
+        time.sleep(after)
         holder.stop_vipd()
         holder.start()
         site.wait_served_by(spare)
