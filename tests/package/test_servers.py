@@ -16,6 +16,7 @@ PATIENCE = 60
 DHCP = "auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n"
 # The release 0.10.0 is the only one that has vipd-setup-dns.
 OLD_RELEASE = "b117ae3"
+LACKS_OLD_RELEASE = subprocess.run(["git", "-C", REPO, "cat-file", "-e", OLD_RELEASE], capture_output=True).returncode
 
 
 @pytest.fixture
@@ -90,6 +91,7 @@ def test_the_first_page_changes_no_resolver_and_names_outlast_a_lease(provider):
     assert host.run("cat /etc/resolv.conf").stdout == before and not problems(host)
 
 
+@pytest.mark.skipif(LACKS_OLD_RELEASE, reason="git does not have the release 0.10.0")
 def test_what_vipd_setup_dns_did_goes_on_working_and_can_be_undone(provider):
     host = rent(provider, dhcp=True)
     for name, folder in ("vipd-setup-dns", "sbin"), ("dhcp-hook", "share/vipd"):
