@@ -80,9 +80,8 @@ static void conclude(struct pool_faults *faults, const char *name, struct tally 
 		add(faults, POOL_FAULT_UNCHECKED, name, xstrdup("HAProxy has not checked it yet"));
 	else if (t->has_raw)
 		add(faults, POOL_FAULT_DOWN, name,
-			xasprintf("%s%sonly a raw line's server takes requests; that counts as "
-				  "working "
-				  "if it is on another host and passes a check",
+			xasprintf("%s%svipd cannot tell whether the server in a raw line works: "
+				  "it has passed no check, or is on the pool's own node",
 				str_or(why, ""), why ? ", and " : ""));
 	else if (why)
 		add(faults, POOL_FAULT_DOWN, name, STEAL(why));
