@@ -4,15 +4,13 @@ import json
 import os
 import pathlib
 import pwd
-import re
-import shlex
 import shutil
 import struct
 import subprocess
 import tempfile
 
 import pytest
-from cluster import REPO, Cluster, wait_until
+from cluster import Cluster, wait_until
 from offers import request
 from overlay import VIPCTL
 from pool_files import document, server, write
@@ -167,30 +165,6 @@ def test_a_pool_that_names_a_file_of_roots_costs_only_itself(folder):
         public.client.vipctl("pool", "delete", "private", json=False)
         wait_until(lambda: "pool private" not in public.node.vipctl("status", json=False).stdout,
                    "a deleted pool is no problem", 30)
-
-
-@pytest.mark.parametrize("key", ["ExecStartPre", "ExecReload"])
-def test_the_unit_keeps_a_file_that_has_become_private_from_haproxy(folder, key):
-    """No vipd runs, as early in a boot. Other mistakes are left to HAProxy."""
-    unit = (REPO / "debian" / "vipd-ingress.service").read_text().replace("\\\n", " ").replace("$$", "$")
-    commands = [line.replace("/var/lib/vipd-ingress", str(folder))
-                for line in re.findall(f"(?m)^{key}=(/bin/sh .*)", unit)]
-
-    def run():
-        env = {"PATH": f"{pathlib.Path(VIPCTL).parent}:/usr/bin:/bin"}
-        done = [subprocess.run(shlex.split(c), env=env, capture_output=True, text=True) for c in commands]
-        return "".join(d.stdout + "failed" for d in done if d.returncode)
-    (folder / "config").mkdir()
-    assert run() == ""
-    page = write(folder / "page", mode=0o644)
-    for name, line in ("a", "http-request fly"), ("b", SERVE + str(page)), ("c", "http-request deny"):
-        write(folder / "config" / f"pool-{name}.json", json.dumps(document(name, frontend={"miscStrs": [line]})))
-    assert run() == ""
-    page.chmod(0o600)
-    assert REFUSAL in run()
-    page.unlink()
-    page.symlink_to(write(folder / "key"))
-    assert REFUSAL in run()
 
 
 def test_a_pool_of_0_6_that_leaves_its_section_is_shown_and_can_be_corrected(folder):

@@ -39,7 +39,6 @@ static bool is_like(const char *pattern, const char *word)
 	return fnmatch(pattern, word, FNM_EXTMATCH) == 0;
 }
 
-/* vipd-ingress.service looks for the first four words of this error. */
 static void refuse(struct search *s, const char *what, const char *why)
 {
 	if (!s->error && !s->permitted)
