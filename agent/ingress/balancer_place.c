@@ -210,9 +210,11 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 	i->leave_at = 0;
 	tasks_due = balancer_awaits_tasks_until(b, i, p);
 	if (now_ns() < tasks_due) {
+		i->awaits_tasks_since = i->awaits_tasks_since ?: now_ns();
 		balancer_arm(b, tasks_due);
 		return;
 	}
+	i->awaits_tasks_since = 0;
 	take_document(i, p, version);
 	pool_leftovers_update(b->leftovers, p);
 }

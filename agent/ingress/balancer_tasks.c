@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/balancer_tasks.h"
 
+#include <sys/param.h>
+
 #include "agent/base/log.h"
 #include "agent/ingress/labels/grant.h"
 #include "agent/ingress/tasks.h"
@@ -174,14 +176,25 @@ static bool lacks_new_services(
 	return adds && !has_any;
 }
 
+/* Returns whether the pool has servers that need no master: those of a VIP, or at a fixed address. */
+static bool has_other_servers(const struct pool *p)
+{
+	for (size_t k = 0; k < p->haproxy->n_backends; k++)
+		for (size_t n = 0; n < p->haproxy->backends[k].n_services; n++)
+			if (!selects_tasks_at(&p->haproxy->backends[k], n))
+				return true;
+	return false;
+}
+
 nsec_t balancer_awaits_tasks_until(
 	const struct balancer *b, const struct instance *i, const struct pool *p)
 {
-	nsec_t until = b->pools_changed_at + TASKS_WAIT;
+	/* The first time spares a failover the wait. The second keeps changes of other pools from prolonging it. */
+	nsec_t until = MIN(b->pools_changed_at, i->awaits_tasks_since ?: UINT64_MAX) + TASKS_WAIT;
 
 	if (b->config->source_kind == SOURCE_NONE || !pool_selects_tasks(p))
 		return 0;
-	if (!i->text && (!b->table || b->table->lacks & TABLE_TASKS))
+	if (!i->text && (!b->table || b->table->lacks & TABLE_TASKS) && !has_other_servers(p))
 		return b->started + SETTLE_MAX;
 	return now_ns() < until && lacks_new_services(b->table, i, p) ? until : 0;
 }

@@ -85,6 +85,7 @@ struct instance instance_copy(const struct instance *i)
 		.proven = i->proven,
 		.awaits_others = i->awaits_others,
 		.await_until = i->await_until,
+		.awaits_tasks_since = i->awaits_tasks_since,
 		.version = i->version,
 		.next_version = i->next_version,
 		.error = i->next ? NULL : copy_of(i->error),

@@ -59,6 +59,8 @@ struct instance {
 	/* The deadline for the other nodes to start the pool, before this node orders certificates; 0 if it does not
 	 * wait. */
 	nsec_t await_until;
+	/* Since when a new version waits for its tasks of Mesos; 0 if none does. */
+	nsec_t awaits_tasks_since;
 	/* The host names that need a certificate, one per line; NULL if not known yet. */
 	char *hosts;
 	char *vips; /* The VIPs that the latest document names, in the format of vips_of_pool(). */

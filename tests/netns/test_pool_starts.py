@@ -6,7 +6,7 @@ import signal
 import time
 
 import pytest
-from cluster import VIPCTL, wait_until
+from cluster import HELLOWORLD, VIPCTL, wait_until
 from public import Public
 from timing import unless_stalled
 
@@ -22,12 +22,12 @@ def paused_master(cluster):
         cluster.master_process.send(signal.SIGCONT)
 
 
-def put(public, verb, backend, app="/web", name="lb", port=80):
+def put(public, verb, backend, app="/web", name="lb", port=80, more=()):
     file = public.cluster.dir / f"{backend}.json"
     file.write_text(json.dumps({"name": name, "haproxy": {
         "frontends": [{"bindPort": port, "linkBackend": {"defaultBackend": backend}}],
         "backends": [{"name": backend, "services": [
-            {"marathon": {"serviceID": app}, "endpoint": {"portName": "http"}}]}]}}))
+            {"marathon": {"serviceID": app}, "endpoint": {"portName": "http"}}, *more]}]}}))
     public.client.spawn(backend, [VIPCTL, f"--socket={public.client.socket}", "pool", verb, file])
 
 
@@ -71,3 +71,19 @@ def test_a_node_without_any_table_of_tasks_waits_longer(own_cluster, master_retu
         if not master_returns:
             wait_until(lambda: public.get("any") == "503", "the pool starts without Mesos", 60)
     wait_until(lambda: "web" in public.get("any"), "the task answers")
+
+
+@pytest.mark.long
+def test_neither_a_silent_master_nor_other_pools_keep_a_fixed_server_waiting(own_cluster):
+    public = Public(own_cluster, kernel="none")
+    fixed = [{"endpoint": {"type": "ADDRESS", "address": public.client.address, "port": 8099}}]
+    public.client.spawn("fixed", [HELLOWORLD, "-listen", ":8099", "-host", "fixed"])
+    with paused_master(own_cluster):
+        public.start_nodes()
+        since = time.monotonic()
+        put(public, "create", "first", more=fixed)
+        for number in range(12):
+            put(public, "create", f"other{number}", name=f"other{number}", port=100 + number)
+            time.sleep(1)
+        with unless_stalled(since):
+            assert "fixed" in public.get("any")
