@@ -382,7 +382,10 @@ static void ask(struct addresses *a, struct claim *c)
 		c->next = c->asked_at + WAIT;
 		addresses_reset(a, &c->address);
 		lose(a, c);
-		if (++c->n_answers >= ANSWERS)
+		/* A node that only takes the address back must stop asking before the holder lets it go. */
+		if (++c->n_answers == 1)
+			a->changed(a->userdata);
+		if (c->n_answers >= ANSWERS)
 			say(a, c,
 				xasprintf("another machine has it: %02x:%02x:%02x:%02x:%02x:%02x",
 					mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]));

@@ -63,7 +63,8 @@ static struct candidate describe_self(
 
 /* Returns whether a vipd that has met no other node since its start presumes that one of them wants the pool's address.
  * It does if it could otherwise keep the address from that node. It does not if it merely asks for the address: then
- * a last host takes it, even to show an error page. */
+ * a last host takes it, even to show an error page. So if two such nodes have no server, the address moves once in
+ * vain. */
 static bool presumes_rival(const struct balancer *b, const struct instance *i)
 {
 	if (*b->config->address_command)

@@ -63,7 +63,7 @@ static bool has_no_server(const struct instance *pool)
 bool stranded_is(const struct stranded_input *in, const struct instance *pool)
 {
 	return has_no_server(pool) && remote_server_fails(in, &pool->faults) &&
-	       stranded_is_apart(in, cluster_join_state(in->cluster) == JOIN_FAILED);
+	       stranded_is_apart(in, false);
 }
 
 bool stranded_is_apart(const struct stranded_input *in, bool presumes)

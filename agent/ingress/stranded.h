@@ -6,6 +6,9 @@
  * nothing, and would be slow to use the node again.
  * The pool's address follows rule 4 of pool/rules.h, which gets its input from here.
  *
+ * Nor does it fail if vipd has met no other node since its start. This may be the only public node, which can still
+ * serve redirects and its own pages.
+ *
  * A raw server at the address of a container on this host counts as one on another machine.
  *
  * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.

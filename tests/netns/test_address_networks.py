@@ -173,8 +173,6 @@ def test_it_leaves_a_holder_whose_vipd_has_restarted_in_the_split(address, after
         holder.start()
         site.wait_served_by(spare)
         wait_said(holder, STRANDED)
-        health = ["curl", "-sf", "--noproxy", "*", f"http://{holder.address}:9090/_haproxy_health_check"]
-        wait_until(lambda: holder.run(health, check=False).returncode == 22, "its health URL fails", PATIENCE, 0.2)
         with unless_stalled():
             site.set_port(holder, "private", "master br0")
             assert site.wait_roles() == [spare, holder]
@@ -189,6 +187,21 @@ def test_a_holder_that_has_restarted_alone_keeps_the_address_for_its_server():
         holder.start()
         site.keeps_working(20)
         assert site.holders() == [holder]
+
+
+@pytest.mark.long
+def test_two_nodes_that_have_restarted_without_servers_do_not_both_let_go():
+    with Site(SHARED) as site:
+        holder, spare = site.open()
+        for host in holder, spare:
+            site.set_port(host, "private", "nomaster")
+        for host in holder, spare:
+            host.stop_vipd()
+            host.start()
+        wait_until(lambda: site.holders() == [spare], "the node that asks gets the address", PATIENCE, 0.2)
+        for _ in range(40):
+            assert site.holders() == [spare]
+            time.sleep(0.5)
 
 
 def wait_standing(host, standing):
