@@ -78,7 +78,9 @@ static void take_answer(struct units *u, const struct offered *o, const char *sh
 		*ARRAY_ADD(u->crashes, u->n) = (struct crash){o->stamp, .is_replaced = true};
 		return;
 	}
-	if (course == UNIT_SETTLED)
+	/* Without D-Bus, systemd never tells. */
+	if (course == UNIT_SETTLED ||
+		(course == UNIT_UNKNOWN && u->pause == PAUSE_MAX && may_be_starting(u, o)))
 		*ARRAY_ADD(u->started, u->n_started) = o->stamp;
 	if (course != UNIT_STOPS && may_have_crashed(o) && unit_offer_has_failed(shown, o->unit)) {
 		log_warning("service %s: its unit %s has crashed", o->name, o->unit);
