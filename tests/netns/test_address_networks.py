@@ -220,11 +220,16 @@ def test_a_private_host_knows_that_the_only_uplink_fails():
         host = site.add_public()
         site.expose()
         site.wait_served_by(host)
+        host.stop_vipd()  # The next vipd lists the pool's address among those of its host.
+        host.start()
+        site.wait_served_by(host)
         time.sleep(2)  # the gateway has answered
         for how, standing in ("nomaster", "degraded"), ("down", "down"), ("up master outer", "ok"):
             site.set_port(host, "public", how)
             wait_standing(private, standing)
             assert site.works(5) == (standing == "ok")
+            if standing == "down":
+                assert f"1 site is down: {SHARED}:80" in private.vipctl("status", json=False, check=False).stdout
 
 
 @pytest.mark.long

@@ -308,7 +308,7 @@ static void track_problems(struct timeline *t, const struct problems *all, nsec_
 			const char *object = p->n_objects ? p->objects[i] : "this node";
 			struct condition *e =
 				mark_seen(&t->of_others, TEXT(b, "%s %s", p->kind->id, object),
-					problem_name(&b->texts, object), now);
+					problem_object_name(&b->texts, p->kind, object), now);
 
 			if (e->is_problem)
 				continue;

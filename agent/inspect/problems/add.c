@@ -49,6 +49,12 @@ const char *problem_name(struct problems *to, const char *object)
 	return problem_copy(to, liveness_name(to->hosts, &address, port, name));
 }
 
+const char *problem_object_name(
+	struct problems *to, const struct problem_kind *kind, const char *object)
+{
+	return kind && kind->flags & PROBLEM_OF_SITES ? object : problem_name(to, object);
+}
+
 static size_t count_named(const struct problem *group, size_t n, const char *object)
 {
 	size_t n_named = 0;
@@ -72,7 +78,7 @@ const char *problem_names(struct problems *to, const struct problem *group)
 		if (n_shown++ == NAMES_SHOWN)
 			return arena_printf(to->arena, "%s, ...", names);
 		names = arena_printf(to->arena, "%s%s%s%s", names, i ? ", " : "",
-			problem_name(to, object), both ? " (TCP and UDP)" : "");
+			problem_object_name(to, to->kind, object), both ? " (TCP and UDP)" : "");
 	}
 	return group->n_all > group->n_objects ? arena_printf(to->arena, "%s, ...", names) : names;
 }

@@ -262,7 +262,7 @@ static json_object *shared_to_json(struct others *o, const struct shared_problem
 	const struct problem_kind *kind = problems_find_kind(t->id);
 	json_object *entry = of_nodes(o, &s->nodes,
 		arena_printf(o->texts.arena, "%s%s%s", kind ? kind->title : t->id,
-			*t->object ? ": " : "", problem_name(&o->texts, t->object)));
+			*t->object ? ": " : "", problem_object_name(&o->texts, kind, t->object)));
 
 	put_string(entry, "id", t->id);
 	put_string(entry, "check", kind ? kind->check : "cluster");

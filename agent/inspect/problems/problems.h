@@ -47,6 +47,8 @@ enum {
 	/* A healthy node has the problem, too, so only problem.culprits says where the cause is. For all other kinds
 	 * the cause is on this node. */
 	PROBLEM_ANYWHERE = 64,
+	/* The objects are sites. One that is named by a pool's address is not called after the host that has it now. */
+	PROBLEM_OF_SITES = 128,
 };
 
 struct problem {
@@ -154,6 +156,9 @@ struct problem *problem_add_group(
 	struct problems *to, const struct problem *group, const char *one, const char *several);
 /* Returns the object as a text should show it: the address of a host becomes its name. */
 const char *problem_name(struct problems *to, const char *object);
+/* The same for an object of a problem of this kind, which may be NULL. */
+const char *problem_object_name(
+	struct problems *to, const struct problem_kind *kind, const char *object);
 /* Returns the names of the group's first five objects: "a, b, c, d, e, ...". */
 const char *problem_names(struct problems *to, const struct problem *group);
 /* Copies the text into to->arena. Returns NULL if `text` is NULL. */
