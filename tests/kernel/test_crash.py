@@ -222,7 +222,8 @@ def test_kill_9_between_two_netlink_messages(cluster, rng):
             n_messages.append(int(crashes.count.read_text()) - n_barriers)
             assert crashes.converge() == 0, "a start with everything in place writes nothing"
         # However the clock cuts the portions. At the end, a destination may take three more to reach the front.
-        assert all(m - c in range(0, 40, 3) for m, c in zip(n_messages, n_commands)), "each command is one message"
+        assert all(m - c in range(0, 40, 3) for m, c in zip(n_messages, n_commands)), \
+            f"each command is one message: {n_messages} for {n_commands}"
         n_crashes = 0
         began = time.monotonic()
         which = 0
