@@ -216,6 +216,8 @@ def test_kill_9_between_two_netlink_messages(cluster, rng):
             crashes.set_table(which)
             before = kernel_lines(node)
             n_commands.append(crashes.missing(before))
+            # A vipd that was killed may leave an outdated list of its VIPs. The next one would bar those again.
+            (node.dir / "former").unlink(missing_ok=True)
             crashes.run_until_killed(None)
             after = kernel_lines(node)
             n_barriers = sum(len(set(before[what]) - set(after[what])) for what in ("route", "route6"))
