@@ -83,7 +83,7 @@ def test_hosts_that_vanish_together_keep_their_roles(cluster, seconds):
             time.sleep(seconds)
             cluster.mend(second)
             h.wait_status(second, "up")
-            assert h.used("equal") == [second]
+            wait_in_time(lambda: h.used("equal") == [second], "the kernel follows", 0.5)
         time.sleep(2)
         with unless_stalled(since):
             for name in "backup", "sticky":
