@@ -175,7 +175,12 @@ class Sites:
     def connect(self, port=443, host=SHOP, at=None):
         with inside(self.client.netns):
             s = socket.create_connection(((at or self.public).address, port), 20)
-        return ssl.create_default_context(cafile=self.root).wrap_socket(s, server_hostname=host) if port == 443 else s
+        if port != 443:
+            return s
+        context = ssl.create_default_context(cafile=self.root)
+        # Python 3.13 also demands key identifiers, which the test's authority does not write. curl does not.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        return context.wrap_socket(s, server_hostname=host)
 
     def hops_open_to(self, name):
         """The sockets of this HAProxy's inner hops to which this user of the public node can connect."""
