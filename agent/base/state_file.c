@@ -56,7 +56,8 @@
 struct state_file {
 	const struct state_format *format;
 	char *path, *changes_path;
-	size_t n_added; /* The bytes of changes appended since the file was last saved whole. */
+	size_t n_added;    /* The bytes of changes appended since the file was last saved whole. */
+	uint64_t text_sum; /* The checksum of the text that state_file_update() compares with. */
 	bool has_thread;
 	pthread_t thread;
 
@@ -501,6 +502,8 @@ bool state_file_read(struct state_file *f, struct state_content *ret)
 	}
 	if (format->has_changes || format->put_step)
 		read_changes(f, &c);
+	else if (!format->put)
+		f->text_sum = checksum_add(CHECKSUM_START, c.bytes, c.n);
 	c.stream = fmemopen(c.bytes, c.n, "r");
 	if (!c.stream)
 		abort(); /* out of memory */
@@ -858,6 +861,17 @@ void state_file_save(struct state_file *f, void *content)
 	drop(f, old);
 }
 
+void state_file_update(struct state_file *f, char *text)
+{
+	uint64_t sum = checksum_add(CHECKSUM_START, text, strlen(text));
+
+	if (sum == f->text_sum)
+		free(text);
+	else
+		state_file_save(f, text);
+	f->text_sum = sum;
+}
+
 bool state_file_takes_changes(struct state_file *f)
 {
 	size_t size;
@@ -1012,6 +1026,7 @@ struct state_file *state_file_new(const struct state_format *format, const char 
 	pthread_condattr_t monotonic;
 
 	f->format = format;
+	f->text_sum = CHECKSUM_START;
 	/*
 	 * Normalise the path as state_find_asides() does for damaged copies of the file, so that the two paths compare
 	 * equal even if the setting `state_dir` ends with a slash.

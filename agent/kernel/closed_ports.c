@@ -4,12 +4,6 @@
 #include <netinet/in.h>
 
 #include "agent/base/array.h"
-#include "agent/base/state_file.h"
-
-struct closed_ports {
-	struct state_file *file;
-	char *saved;
-};
 
 static const struct state_format format = {.head = "vipd closed-ports 1",
 	.has_checksum = true,
@@ -29,30 +23,18 @@ static void read_ports(FILE *f, struct nft_ports *ports)
 	}
 }
 
-struct closed_ports *closed_ports_new(const char *state_dir, struct nft_ports *ports)
+struct state_file *closed_ports_open(const char *state_dir, struct nft_ports *ports)
 {
-	struct closed_ports *c = xcalloc(1, sizeof(*c));
 	AUTO_FREE char *path = xasprintf("%s/closed-ports", state_dir);
 	AUTO_CONTENT struct state_content stored = {0};
+	struct state_file *file = state_file_new(&format, path);
 
-	c->file = state_file_new(&format, path);
-	if (state_file_read(c->file, &stored))
+	if (state_file_read(file, &stored))
 		read_ports(stored.stream, ports);
-	c->saved = xstrdup(str_or(stored.bytes, ""));
-	return c;
+	return file;
 }
 
-struct closed_ports *closed_ports_free(struct closed_ports *c)
-{
-	if (c) {
-		state_file_free(c->file);
-		free(c->saved);
-	}
-	free(c);
-	return NULL;
-}
-
-void closed_ports_save(struct closed_ports *c, const struct nft_ports *ports)
+void closed_ports_save(struct state_file *file, const struct nft_ports *ports)
 {
 	char *text = NULL, port[SERVICE_KEY_STRLEN];
 	size_t size;
@@ -64,8 +46,5 @@ void closed_ports_save(struct closed_ports *c, const struct nft_ports *ports)
 		fprintf(f, "%s %s\n", boot_id(), service_key_format(&ports->list[i], port));
 	if (fclose(f) != 0)
 		abort();
-	if (!str_equal(text, c->saved))
-		state_file_save(c->file, xstrdup(text));
-	free(c->saved);
-	c->saved = text;
+	state_file_update(file, text);
 }

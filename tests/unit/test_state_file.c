@@ -111,6 +111,26 @@ static void test_empty_content_removes_the_file(void **state)
 	state_file_free(f);
 }
 
+static void test_an_update_saves_only_another_text(void **state)
+{
+	struct state_file *f = state_file_new(&checked, path);
+
+	state_file_update(f, xstrdup(""));
+	assert_int_equal(state_file_count(f), 0);
+	state_file_update(f, xstrdup("a"));
+	state_file_update(f, xstrdup("a"));
+	assert_int_equal(state_file_count(f), 1);
+	state_file_free(f);
+
+	f = state_file_new(&checked, path);
+	assert_true(can_read(f));
+	state_file_update(f, xstrdup("a"));
+	assert_int_equal(state_file_count(f), 0);
+	state_file_update(f, xstrdup(""));
+	state_file_free(f);
+	assert_text("file", "vipd test 1 cbf29ce484222325\n");
+}
+
 static void test_no_damaged_file_is_overwritten(void **state)
 {
 	static const char *const texts[] = {"", "vipd te", "vipd test 1 af63dc4c8601ec8c\nb"};
@@ -499,6 +519,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		T(test_the_checksum_is_as_releases_wrote_it),
 		T(test_empty_content_removes_the_file),
+		T(test_an_update_saves_only_another_text),
 		T(test_no_damaged_file_is_overwritten),
 		T(test_a_copy_of_an_earlier_run_is_a_trouble),
 		T(test_a_later_format_stays),

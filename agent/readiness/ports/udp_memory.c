@@ -13,7 +13,6 @@ struct udp_memory {
 	struct state_file *file;
 	struct state_content stored;
 	nsec_t recall_until;
-	char *saved;
 };
 
 static const struct state_format format = {.head = "vipd udp-ports 1",
@@ -38,7 +37,6 @@ struct udp_memory *udp_memory_new(const char *state_dir)
 	m->file = state_file_new(&format, path);
 	if (state_file_read(m->file, &m->stored))
 		m->recall_until = now_ns() + RECALL_TIME;
-	m->saved = xstrdup(m->recall_until ? m->stored.bytes : "");
 	return m;
 }
 
@@ -48,7 +46,6 @@ struct udp_memory *udp_memory_free(struct udp_memory *m)
 		return NULL;
 	state_file_free(m->file);
 	state_content_done(&m->stored);
-	free(m->saved);
 	free(m);
 	return NULL;
 }
@@ -84,8 +81,5 @@ void udp_memory_save(struct udp_memory *m, const struct contained_port *ports, s
 	}
 	if (fclose(f) != 0)
 		abort();
-	if (strcmp(text, m->saved) != 0)
-		state_file_save(m->file, xstrdup(text));
-	free(m->saved);
-	m->saved = text;
+	state_file_update(m->file, text);
 }

@@ -40,7 +40,6 @@ struct own_tasks {
 	struct task *list;      /* This node's tasks, sorted by id. */
 	struct ip_addr address; /* The address of the Mesos agent that runs the tasks. */
 	struct state_file *file;
-	char *saved;
 	struct requester *requester;
 	struct json *document, *element;
 	sd_event_source *timer;
@@ -76,10 +75,7 @@ static void save(struct own_tasks *o)
 		fprintf(f, "%08" PRIx32 " %s\n", o->list[i].known.id,
 			o->list[i].known.before_boot ? "-" : boot_id());
 	fclose(f);
-	if (strcmp(text, str_or(o->saved, "")) != 0)
-		state_file_save(o->file, xstrdup(text));
-	free(o->saved);
-	o->saved = text;
+	state_file_update(o->file, text);
 }
 
 static void load(struct own_tasks *o)
@@ -89,7 +85,6 @@ static void load(struct own_tasks *o)
 
 	if (!state_file_read(o->file, &c))
 		return;
-	o->saved = xstrdup(c.bytes);
 	while (fscanf(c.stream, "%8s %63s", id, boot) == 2)
 		*ARRAY_ADD(o->list, o->n) =
 			(struct task){.known.id = (uint32_t)strtoul(id, NULL, 16),
@@ -322,7 +317,6 @@ struct own_tasks *own_tasks_free(struct own_tasks *o)
 	json_free(o->element);
 	state_file_free(o->file);
 	free(o->list);
-	free(o->saved);
 	free(o->url);
 	free(o->error);
 	free(o);
