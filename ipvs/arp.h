@@ -5,9 +5,6 @@
 
 #include "model.h"
 
-/* The most packets that one call reads from a socket. That is more than the socket's buffer holds. */
-#define ARP_PACKETS_MAX 1024
-
 /* Returns a non-blocking socket for the ARP packets of the interface with the index `link`, or a negative errno.
  * *ret_own gets the interface's hardware address. */
 int arp_open(int link, struct sockaddr_ll *ret_own);

@@ -17,6 +17,9 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+/* The most packets that one call reads from the socket. That is more than the socket's buffer holds. */
+#define ARP_PACKETS_MAX 1024
+
 struct gateway {
 	int fd;
 	enum gateway_routes routes;

@@ -376,17 +376,16 @@ static void take_success(struct marathon *m)
 
 static void take_line(struct marathon *m)
 {
-	static const char begin[] = "event: ";
-
 	m->line[m->n_line] = '\0';
 	m->n_line = 0;
-	if (strncmp(m->line, begin, sizeof(begin) - 1) == 0)
-		m->is_success = strstr(m->line, "deployment_success");
-	else if (m->is_success)
-		take_success(m);
-	if (strncmp(m->line, begin, sizeof(begin) - 1) == 0 &&
-		(strstr(m->line, "api_post_event") || strstr(m->line, "group_change_success") ||
-			strstr(m->line, "health_status_changed_event")))
+	if (!str_starts_with(m->line, "event: ")) {
+		if (m->is_success)
+			take_success(m);
+		return;
+	}
+	m->is_success = strstr(m->line, "deployment_success");
+	if (strstr(m->line, "api_post_event") || strstr(m->line, "group_change_success") ||
+		strstr(m->line, "health_status_changed_event"))
 		read_soon(m);
 }
 
