@@ -351,6 +351,7 @@ int balancer_new(sd_event *loop, const struct config *config, const struct node 
 	set_paths(b);
 	b->addresses = addresses_new(loop, config->address_command, config->sysctls, on_address, b);
 	b->uplinks = uplinks_new(loop, b->addresses, on_address, b);
+	b->peers = peers_new(config->state_dir);
 	b->pulse = pulse_new(loop, b->settings.socket, on_pulse, b);
 	b->watchdog = watchdog_new(loop);
 	load_instances(b);
@@ -385,6 +386,7 @@ struct balancer *balancer_free(struct balancer *b)
 	pool_leftovers_free(b->leftovers);
 	uplinks_free(b->uplinks);
 	addresses_free(b->addresses);
+	peers_free(b->peers);
 	pulse_free(b->pulse);
 	watchdog_free(b->watchdog);
 	slots_free(b->slowed);

@@ -268,8 +268,7 @@ static bool has_pool_with_address(const struct balancer *b)
 
 void balancer_place(struct balancer *b)
 {
-	struct round round = {b, pools_reports(b->facts),
-		{b->cluster, b->facts, b->node, balancer_role(b->config)}};
+	struct round round = {b, pools_reports(b->facts), balancer_stranded_input(b)};
 
 	b->was_drained_alone = balancer_sight(b) == SIGHT_ALONE &&
 			       (b->was_drained_alone || balancer_is_drained(b));
@@ -283,6 +282,8 @@ void balancer_place(struct balancer *b)
 	pools_each(b->facts, take_pool, &round);
 	addresses_end(b->addresses);
 	uplinks_sweep(b->uplinks);
+	if (b->n && balancer_can_judge(b))
+		stranded_remember(&round.stranded, &round.reports);
 	slots_free(round.tasks);
 	reports_done(&round.reports);
 	if (!b->job)

@@ -30,6 +30,12 @@ const char *balancer_role(const struct config *c)
 	return "*";
 }
 
+struct stranded_input balancer_stranded_input(const struct balancer *b)
+{
+	return (struct stranded_input){
+		b->cluster, b->facts, b->node, balancer_role(b->config), b->peers};
+}
+
 enum sight balancer_sight(const struct balancer *b)
 {
 	enum gossip_self self = liveness_get_self(cluster_liveness(b->cluster));

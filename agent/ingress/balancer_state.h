@@ -17,6 +17,7 @@
 #include "agent/ingress/job.h"
 #include "agent/ingress/pool/pools.h"
 #include "agent/ingress/pulse.h"
+#include "agent/ingress/stranded.h"
 #include "agent/ingress/uplinks.h"
 #include "agent/readiness/checker.h"
 
@@ -40,6 +41,7 @@ struct balancer {
 	struct haproxy_memory *memory;
 	struct addresses *addresses;
 	struct uplinks *uplinks;
+	struct peers *peers;
 	const struct statistics *statistics;
 	struct pulse *pulse;
 	struct watchdog *watchdog;
@@ -88,6 +90,7 @@ void balancer_arm(struct balancer *b, nsec_t when);
 struct instance *balancer_add(struct balancer *b, const char *name);
 
 const char *balancer_role(const struct config *c);
+struct stranded_input balancer_stranded_input(const struct balancer *b);
 /* Returns how much of the cluster this node sees. */
 enum sight balancer_sight(const struct balancer *b);
 /* Returns whether this node has heard the other nodes, and reaches enough of them to decide where pools run. */

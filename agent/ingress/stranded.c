@@ -4,12 +4,12 @@
 #include "agent/base/items.h"
 #include "agent/ingress/pool/pools.h"
 
-/* Returns whether this node reaches at most half of the cluster's hosts. Hosts that have announced their shutdown, or
- * were replaced, do not count. */
-static bool is_in_minority(const struct stranded_input *in)
+/* Returns whether this node reaches at most half of the cluster's hosts, of which the overlay lacks `n_missed`. Hosts
+ * that have announced their shutdown, or were replaced, do not count. */
+static bool is_in_minority(const struct stranded_input *in, size_t n_missed)
 {
 	const struct liveness *l = cluster_liveness(in->cluster);
-	size_t n_reached = 1, n_lost = 0;
+	size_t n_reached = 1, n_lost = n_missed;
 
 	if (cluster_off(in->cluster) || cluster_join_state(in->cluster) == JOIN_ALONE)
 		return false;
@@ -24,21 +24,38 @@ static bool is_in_minority(const struct stranded_input *in)
 	return liveness_get_self(l) != GOSSIP_SELF_WELL || n_lost >= n_reached;
 }
 
-/* Returns whether some unreachable node has this node's role, and so could run the same pools. */
+/* Returns whether this node is in a minority, and remembers members that its overlay does not know. */
+static bool misses_half(const struct stranded_input *in)
+{
+	size_t n_missed = 0;
+
+	if (cluster_has_lost_all(in->cluster))
+		return !cluster_off(in->cluster);
+	if (cluster_awaits_missed(in->cluster))
+		(void)cluster_count_remembered(in->cluster, &n_missed);
+	return n_missed > 0 && is_in_minority(in, n_missed);
+}
+
+/* Returns whether a peer (peers.h) that has sent a report is unreachable. */
 static bool has_lost_peer(const struct stranded_input *in)
 {
 	const struct liveness *l = cluster_liveness(in->cluster);
 	CLEANUP(reports_done) struct reports reports = pools_reports(in->facts);
 
 	for (const struct node_report *r = reports.list; r && r < reports.list + reports.n; r++) {
-		const struct overlay_node *n = liveness_get(l, r->node);
+		const struct overlay_node *n = peers_sender(l, r, in->role);
 
-		if (n && !n->leaving && strcmp(r->role, in->role) == 0 &&
-			(n->status == GOSSIP_STATUS_DOWN ||
-				liveness_get_self(l) != GOSSIP_SELF_WELL))
+		if (n && (n->status == GOSSIP_STATUS_DOWN ||
+				 liveness_get_self(l) != GOSSIP_SELF_WELL))
 			return true;
 	}
 	return false;
+}
+
+void stranded_remember(const struct stranded_input *in, const struct reports *reports)
+{
+	if (!misses_half(in))
+		peers_remember(in->peers, cluster_liveness(in->cluster), reports, in->role);
 }
 
 /* Returns whether a server on another host fails HAProxy's health check. */
@@ -62,14 +79,16 @@ static bool has_no_server(const struct instance *pool)
 
 bool stranded_is(const struct stranded_input *in, const struct instance *pool)
 {
-	return has_no_server(pool) && remote_server_fails(in, &pool->faults) &&
-	       stranded_is_apart(in, false);
+	if (!has_no_server(pool) || !remote_server_fails(in, &pool->faults))
+		return false;
+	return stranded_is_apart(in, false) ||
+	       (peers_are_missed(in->peers, cluster_liveness(in->cluster)) && misses_half(in));
 }
 
 bool stranded_is_apart(const struct stranded_input *in, bool presumes)
 {
 	return (presumes && cluster_has_lost_all(in->cluster)) ||
-	       (is_in_minority(in) && has_lost_peer(in));
+	       (is_in_minority(in, 0) && has_lost_peer(in));
 }
 
 /* Returns whether the group has a server that is switched on and believed to be reachable. A remote server that is

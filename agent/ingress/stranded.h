@@ -6,8 +6,8 @@
  * nothing, and would be slow to use the node again.
  * The pool's address follows rule 4 of pool/rules.h, which gets its input from here.
  *
- * Nor does it fail if vipd has met no other node since its start. This may be the only public node, which can still
- * serve redirects and its own pages.
+ * Nor does it fail if no node on the other side could run the pool (peers.h). Visitors then have no better node, and this
+ * one can still serve redirects and its own pages.
  *
  * A raw server at the address of a container on this host counts as one on another machine.
  *
@@ -17,13 +17,18 @@
 #include "agent/cluster/facts/facts.h"
 #include "agent/ingress/haproxy/slots.h"
 #include "agent/ingress/instance.h"
+#include "agent/ingress/peers.h"
 
 struct stranded_input {
 	struct cluster *cluster;
 	const struct facts *facts;
 	const struct node *node;
 	const char *role; /* This node's role, which decides which pools it can run. */
+	struct peers *peers;
 };
+
+/* Remembers the peers, unless this node has yet to meet half of the cluster. Call it once `reports` are complete. */
+void stranded_remember(const struct stranded_input *in, const struct reports *reports);
 
 /* Returns whether a pool is stranded. */
 bool stranded_is(const struct stranded_input *in, const struct instance *pool);
