@@ -27,6 +27,7 @@
 #include "agent/cluster/health.h"
 #include "agent/ingress/askers.h"
 #include "agent/ingress/first_client.h"
+#include "agent/ingress/pool/report.h"
 #include "agent/ingress/provider.h"
 #include "agent/readiness/ports/diag.h"
 #include "ipvs/fib.h"
@@ -387,7 +388,7 @@ static void ask(struct addresses *a, struct claim *c)
 			a->changed(a->userdata);
 		if (c->n_answers >= ANSWERS)
 			say(a, c,
-				xasprintf("another machine has it: %02x:%02x:%02x:%02x:%02x:%02x",
+				xasprintf(POOL_ADDRESS_TAKEN "%02x:%02x:%02x:%02x:%02x:%02x",
 					mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]));
 	} else {
 		/* No other machine has it, so an announcement takes no clients away. */

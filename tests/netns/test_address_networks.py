@@ -233,6 +233,33 @@ def test_a_private_host_knows_that_the_only_uplink_fails():
 
 
 @pytest.mark.long
+def test_the_majority_is_unsure_of_a_site_whose_holder_is_cut_off():
+    """The holder has the only server of one site, and keeps the address for it. It cannot reach the other site's."""
+    with Site(SHARED) as site:
+        private = site.rent()
+        (private.dir / "services/far.conf").write_text("[far]\nvip = far:90\nport = 8080\n")
+        private.boot()
+        holder, spare = site.open(private_server=False)
+        remove_server(spare, holder)
+        holder.vipctl("expose", "far:90", f"--address={SHARED}/32", json=False)
+
+        def wait_standings(near, far):
+            def agrees():
+                sites = private.api("/v1/status")["sites"]["list"]
+                assert {s["site"]: s["standing"] for s in sites} == {f"{SHARED}:80": near, f"{SHARED}:90": far}
+                return True
+            wait_until(agrees, f"the sites are {near} and {far}", PATIENCE, 0.2)
+        wait_standings("ok", "ok")
+        site.set_port(holder, "private", "nomaster")
+        wait_standings("unsure", "down")
+        site.keeps_working(2)
+        assert f"{holder.name} had it" in " ".join(private.vipctl("status", json=False, check=False).stdout.split())
+        assert site.master.run(f"curl -sf --noproxy * -m2 http://{SHARED}:90/", check=False).returncode != 0
+        site.set_port(holder, "public", "down")
+        wait_standings("down", "ok")
+
+
+@pytest.mark.long
 def test_without_an_address_each_public_host_counts():
     with Site(None) as site:
         site.add_server()

@@ -22,6 +22,8 @@
 #define REPORT_SITES_MAX 200
 /* The middle of the error "port 80 is that of pool NAME", for a port that another pool has. */
 #define POOL_PORT_TAKEN " is that of pool "
+/* The start of the error for an address at which another machine answers. Its MAC address follows. */
+#define POOL_ADDRESS_TAKEN "another machine has it: "
 /* The words for pool_report.taken_stats_port. They follow the name of a node, and take the port. */
 #define POOL_STATS_TAKEN "has no statistics and no health URL: it leaves port %d to another program"
 

@@ -269,6 +269,42 @@ static struct fault lack_of_entrance(
 	return f;
 }
 
+static bool is_address_answered(const struct site_input *in)
+{
+	for (const struct site_node *n = in->nodes; n < in->nodes + in->n_nodes; n++)
+		if (str_starts_with(str_or(n->report.addresses[0].error, ""), POOL_ADDRESS_TAKEN))
+			return true;
+	return false;
+}
+
+/* Returns whether all servers of the target are known to be on this side of a split. */
+static bool is_only_here(const struct site_input *in, const struct site_target *t)
+{
+	const struct vip_table *table = in->vips->table;
+	const struct vip *vip = table ? vip_table_find(table, &t->service) : NULL;
+
+	for (size_t i = 0; vip && i < vip->n_backends; i++) {
+		const struct overlay_node *host =
+			liveness_find(in->vips->liveness, &vip->backends[i].agent);
+
+		if (host && host->status == GOSSIP_STATUS_DOWN)
+			return false;
+	}
+	return vip && !t->has_raw_server;
+}
+
+/* A host keeps a pool's address only while its vipd renews it. So if the address still answers, its last holder is
+ * probably alive, and only cut off from the cluster. */
+static bool may_be_served_beyond(const struct site_input *in, const struct site *site)
+{
+	if (!in->lost_holder || !is_address_answered(in))
+		return false;
+	for (const struct site_target *t = site->targets; t; t = t->next)
+		if (!is_only_here(in, t))
+			return true;
+	return !site->targets;
+}
+
 /* Returns a fault if HAProxy is gone or hangs on a node, and no other node has replaced that one. This matters only
  * for a pool without an address of its own, because DNS may then still lead visitors to that node. */
 static struct fault find_dead_end(const struct site_input *in)
@@ -296,6 +332,12 @@ static struct fault check_site(const struct site_input *in, const struct site *s
 
 	if (in->why_unsure)
 		return (struct fault){VERDICT_UNSURE, in->why_unsure};
+	if (!is_reached_at(in, 0) && may_be_served_beyond(in, site))
+		return (struct fault){VERDICT_UNSURE,
+			TEXT(in, "its address still answers, but %s had it, and is not reached",
+				in->lost_holder),
+			TEXT(in, "run vipctl status on %s, and repair its network",
+				in->lost_holder)};
 	if (!is_reached_at(in, 0))
 		return lack_of_entrance(in, 0, VERDICT_DOWN);
 	for (size_t i = 0; i < in->n_nodes; i++)
