@@ -258,6 +258,8 @@ def test_an_internal_pool_refuses_visitors(rented):
     for node, target in (s.client, f"{s.public.address}:{health}"), (s.public, "[::1]:15000"):
         assert ask(node, target) == 200, target
     assert "refuses clients at public addresses" in s.vipctl("why", f"http://{OUTER}:15000/", status=None)
+    endpoints = s.vipctl("pool", "endpoints", "internal")
+    assert f"15000 {s.public.address} -" in endpoints and OUTER not in endpoints
 
 
 def test_an_internal_pool_refuses_neighbours_behind_nat(rented):

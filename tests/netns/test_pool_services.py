@@ -465,6 +465,8 @@ def test_an_address_for_machines_without_vipd(site):
     assert "updated" in site.vipctl("expose", "two:90", f"--address={ADDRESS}/24")
     site.wait(f"http://{ADDRESS}:90/", b=2)
     site.wait(f"http://{ADDRESS}:8080/", a=2)
+    endpoints = site.vipctl("pool", "endpoints", "expose-10-0-0-100").splitlines()
+    assert [row.split()[1:] for row in endpoints[1:3]] == [[port, ADDRESS, "-"] for port in ("8080", "90")], endpoints
     site.vipctl("expose", "two:90", "--address=fd00:aa::100/64")
     site.wait("http://[fd00:aa::100]:90/", b=2)
     assert "has port 90 already" in site.a.vipctl("expose", "one:90", f"--address={ADDRESS}", json=False).stderr

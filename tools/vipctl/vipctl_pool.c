@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* vipctl pool: the pools of the cluster, and documents for them. */
 #include "agent/base/disarm.h"
+#include "agent/base/node.h"
 #include "agent/base/text.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/folder.h"
@@ -458,10 +459,37 @@ static int show_status(const struct options *o, json_object *pool)
 	return !show_addresses(pool) || count_running(pool, 0) < wanted || fails;
 }
 
-/* One row for each node that has this frontend. */
-static void add_endpoint_rows(struct columns *c, json_object *instances, const char *name)
+/* Returns the document of a listed pool, or NULL if this release cannot read it. Caller frees. */
+static struct pool *parse_document(json_object *pool)
 {
-	bool first = true;
+	const char *text = json_object_to_json_string(get(pool, "document"));
+	AUTO_FREE char *error = NULL;
+
+	return pool_parse(text, strlen(text), &error);
+}
+
+/* `p` may be NULL. */
+static const struct pool_frontend *find_frontend(const struct pool *p, const char *name)
+{
+	for (size_t i = 0; p && i < p->haproxy->n_frontends; i++) {
+		AUTO_FREE char *own = pool_frontend_name(&p->haproxy->frontends[i]);
+
+		if (str_equal(own, name))
+			return &p->haproxy->frontends[i];
+	}
+	return NULL;
+}
+
+/* One row for each node that has this frontend, or only one if the frontend listens at a single address. */
+static void add_endpoint_rows(
+	struct columns *c, json_object *instances, const struct pool *p, const char *name)
+{
+	const struct pool_frontend *f = find_frontend(p, name);
+	bool is_stats = p && !f && str_equal(name, "stats"), first = true;
+	bool is_internal = f ? pool_is_internal(p, f) : is_stats && pool_has_internal_stats(p);
+	const char *bound = f ? f->address : is_stats ? p->haproxy->stats->address : "0.0.0.0";
+	struct ip_addr only;
+	bool has_only = !pool_address_is_any(bound) && ip_addr_parse(bound, &only) == 0;
 
 	FOR_ITEMS (instance, instances) {
 		json_object *port = get(pool_report_read(instance).ports, name);
@@ -470,8 +498,15 @@ static void add_endpoint_rows(struct columns *c, json_object *instances, const c
 			continue;
 		columns_add(c, "%s", first ? name : "");
 		columns_add(c, "%s", first ? json_object_get_string(port) : "");
+		if (has_only) {
+			bool is_public = node_is_usable(&only) && !node_is_private(&only);
+
+			columns_add(c, "%s", is_public ? "-" : bound);
+			columns_add(c, "%s", is_public ? bound : "-");
+			return;
+		}
 		columns_add(c, "%s", get_text(instance, "address", "?"));
-		columns_add(c, "%s", get_text(instance, "external", "-"));
+		columns_add(c, "%s", is_internal ? "-" : get_text(instance, "external", "-"));
 		first = false;
 	}
 }
@@ -482,6 +517,7 @@ static int show_endpoints(const struct options *o, json_object *pool)
 	static const char *const headings[] = {"NAME", "PORT", "INTERNAL IPS", "EXTERNAL IPS"};
 	json_object *instances = get(pool, "instances"), *seen = json_object_new_object();
 	struct columns *c = columns_new(4, headings);
+	struct pool *p = parse_document(pool);
 
 	for (size_t i = 0; i < get_length(instances); i++) {
 		json_object *ports = pool_report_read(json_object_array_get_idx(instances, i)).ports;
@@ -494,11 +530,12 @@ static int show_endpoints(const struct options *o, json_object *pool)
 			if (json_object_object_get_ex(seen, name, NULL))
 				continue;
 			json_object_object_add(seen, name, NULL);
-			add_endpoint_rows(c, instances, name);
+			add_endpoint_rows(c, instances, p, name);
 		}
 	}
 	columns_print(c, stdout, 0);
 	json_object_put(seen);
+	pool_free(p);
 	(void)show_addresses(pool);
 	return 0;
 }
@@ -694,18 +731,14 @@ static int run_endpoints(const struct options *o, const char *name)
 static int run_diff_cluster(const struct options *o, const char *path)
 {
 	struct pool *new = read_pool(path), *old = NULL;
-	AUTO_FREE char *error = NULL;
 	json_object *pools = NULL, *before;
 	int status = new ? ask_pools(o, !o->json, &pools) : STATUS_FAILED;
 
-	before = pools ? get(find_pool(pools, new->name), "document") : NULL;
-	if (before) {
-		const char *text = json_object_to_json_string(before);
-
-		old = pool_parse(text, strlen(text), &error);
-	} else if (pools) {
+	before = pools ? find_pool(pools, new->name) : NULL;
+	if (before)
+		old = parse_document(before);
+	else if (pools)
 		fprintf(stderr, "vipctl: there is no pool %s\n", new->name);
-	}
 	if (pools)
 		status = old ? compare(old, new) : STATUS_FAILED;
 	pool_free(old);
