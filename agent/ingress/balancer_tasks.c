@@ -142,20 +142,31 @@ static bool has_tasks_for(const struct vip_table *services, const char *group)
 	return false;
 }
 
+static bool has_applications_for(const struct vip_table *services, const struct pool *p)
+{
+	AUTO_FREE char *prefix = xasprintf("%s" GRANT_MARK, p->name);
+
+	for (size_t i = 0; services && i < services->n_vips; i++)
+		if (str_starts_with(str_or(services->vips[i].name, ""), prefix))
+			return true;
+	return false;
+}
+
 static bool selects_tasks_at(const struct pool_backend *b, size_t service)
 {
-	return b && service < b->n_services && !b->services[service].vip &&
-	       b->services[service].endpoint->type != POOL_ADDRESS;
+	return b && service < b->n_services && pool_service_selects_tasks(&b->services[service]);
 }
 
 /* Returns whether `p` adds services that select tasks to the version in force, and the table has none of them. One is
- * enough, because they all come with the same table. */
+ * enough, because they all come with the same table. In a pool that starts, applications with labels count as such
+ * services. A pool that runs answers 404 for their names with either version. */
 static bool lacks_new_services(
 	const struct vip_table *table, const struct instance *i, const struct pool *p)
 {
 	AUTO_FREE char *error = NULL;
 	struct pool *old = i->text ? pool_parse(i->text, strlen(i->text), &error) : NULL;
-	bool adds = false, has_any = false;
+	const struct vip_table *services = table ? table->pools : NULL;
+	bool adds = !old && p->n_groups, has_any = adds && has_applications_for(services, p);
 
 	for (size_t k = 0; k < p->haproxy->n_backends && !has_any; k++) {
 		const struct pool_backend *b = &p->haproxy->backends[k];
@@ -169,7 +180,7 @@ static bool lacks_new_services(
 				continue;
 			group = haproxy_group_name(p, b, n);
 			adds = true;
-			has_any |= has_tasks_for(table ? table->pools : NULL, group);
+			has_any |= has_tasks_for(services, group);
 		}
 	}
 	pool_free(old);

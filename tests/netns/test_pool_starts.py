@@ -31,10 +31,10 @@ def put(public, verb, backend, app="/web", name="lb", port=80, more=()):
     public.client.spawn(backend, [VIPCTL, f"--socket={public.client.socket}", "pool", verb, file])
 
 
-def answers_for(public, seconds):
-    end, answers = time.monotonic() + seconds, {public.get("any")}
+def answers_for(public, seconds, host="any"):
+    end, answers = time.monotonic() + seconds, {public.get(host)}
     while time.monotonic() < end:
-        answers.add(public.get("any"))
+        answers.add(public.get(host))
     return answers
 
 
@@ -55,6 +55,22 @@ def test_a_new_backend_goes_into_force_with_its_tasks(own_cluster):
             assert answers == {before}
         wait_until(lambda b=backend: file.exists() and f"lb.{b}" in file.read_text(), "HAProxy gets the backend")
         wait_until(lambda: "web" in public.get("any"), "the task answers")
+
+
+@pytest.mark.long
+def test_a_new_pool_for_labels_starts_with_its_applications(own_cluster):
+    own_cluster.deploy("/web", app_labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "web.test"})
+    public = Public(own_cluster, kernel="none")
+    public.start_nodes()
+    put(public, "create", "idle", "/none", "idle", 81)
+    wait_until(lambda: public.get("any", port=81) == "503", "the node takes pools")
+    since = time.monotonic()
+    with paused_master(own_cluster):
+        public.client.spawn("labels", [VIPCTL, f"--socket={public.client.socket}", "pool", "create", "--marathon-lb"])
+        answers = answers_for(public, 1.5, "web.test")
+    with unless_stalled(since):
+        assert answers == {REFUSED}
+    wait_until(lambda: "web" in public.get("web.test"), "the application answers")
 
 
 @pytest.mark.long
