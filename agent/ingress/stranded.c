@@ -27,12 +27,16 @@ static bool is_in_minority(const struct stranded_input *in, size_t n_missed)
 /* Returns whether this node is in a minority, and remembers members that its overlay does not know. */
 static bool misses_half(const struct stranded_input *in)
 {
-	size_t n_missed = 0;
+	size_t n_missed;
 
 	if (cluster_has_lost_all(in->cluster))
 		return !cluster_off(in->cluster);
-	if (cluster_awaits_missed(in->cluster))
-		(void)cluster_count_remembered(in->cluster, &n_missed);
+	if (!cluster_awaits_missed(in->cluster))
+		return false;
+	(void)cluster_count_remembered(in->cluster, &n_missed);
+	/* The difference is the missed members that had announced their shutdown. */
+	n_missed -= cluster_count_departed(in->cluster, true) -
+		    cluster_count_departed(in->cluster, false);
 	return n_missed > 0 && is_in_minority(in, n_missed);
 }
 

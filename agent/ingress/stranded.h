@@ -9,6 +9,9 @@
  * Nor does it fail if no node on the other side could run the pool (peers.h). Visitors then have no better node, and this
  * one can still serve redirects and its own pages.
  *
+ * After a power cut, the first nodes cannot tell hosts that still boot from hosts beyond a split. So they are stranded
+ * until they have a server, or have met more than half of the cluster.
+ *
  * A raw server at the address of a container on this host counts as one on another machine.
  *
  * A pool is a load balancer for outside clients: a part of HAProxy's configuration that some nodes run.

@@ -109,3 +109,17 @@ def test_it_passes_in_the_majority():
         restart(*(host for host in provider.running if host not in (provider.nodes[0], far)))
         wait_no_server(near)
         stays(near, "200")
+
+
+def test_hosts_that_have_shut_down_make_no_minority():
+    with Provider() as provider:
+        near, far = open_pool(provider, 6, 2)
+        server, others, off = provider.nodes[0], provider.nodes[1:3], provider.nodes[3:6]
+        for host in off:
+            host.shut_down()
+            provider.wait_view(host, "left", "down")
+        provider.part([server])
+        far.power_off()
+        restart(near, *others)
+        wait_no_server(near)
+        stays(near, "200")
