@@ -18,7 +18,9 @@
 #include "agent/ingress/address.h"
 
 #include <errno.h>
+#include <net/if.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
 
 #include "agent/base/array.h"
@@ -369,6 +371,12 @@ static void hold(struct addresses *a, struct claim *c)
 		c->next = announcement_due(c);
 }
 
+static char *say_mac(const char *before, const uint8_t mac[static 6])
+{
+	return xasprintf("%s%02x:%02x:%02x:%02x:%02x:%02x", before, mac[0], mac[1], mac[2], mac[3],
+		mac[4], mac[5]);
+}
+
 static void ask(struct addresses *a, struct claim *c)
 {
 	uint8_t mac[6] = {0};
@@ -387,9 +395,7 @@ static void ask(struct addresses *a, struct claim *c)
 		if (++c->n_answers == 1)
 			a->changed(a->userdata);
 		if (c->n_answers >= ANSWERS)
-			say(a, c,
-				xasprintf(POOL_ADDRESS_TAKEN "%02x:%02x:%02x:%02x:%02x:%02x",
-					mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]));
+			say(a, c, say_mac(POOL_ADDRESS_TAKEN, mac));
 	} else {
 		/* No other machine has it, so an announcement takes no clients away. */
 		c->n_to_send = ANNOUNCEMENTS;
@@ -730,6 +736,18 @@ uint64_t addresses_clients_since(const struct addresses *a, const struct ip_addr
 	const struct claim *c = find(a, address);
 
 	return c ? c->clients_since : 0;
+}
+
+char *addresses_mac(const struct addresses *a, const struct ip_addr *address)
+{
+	const struct claim *c = find(a, address);
+	AUTO_CLOSE int fd = c && c->has ? socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
+	struct ifreq request = {0};
+
+	if (fd < 0 || !if_indextoname((unsigned int)c->link, request.ifr_name) ||
+		ioctl(fd, SIOCGIFHWADDR, &request) < 0)
+		return NULL;
+	return say_mac("", (const uint8_t *)request.ifr_hwaddr.sa_data);
 }
 
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address)

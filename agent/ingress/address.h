@@ -72,5 +72,7 @@ bool addresses_has(const struct addresses *a, const struct ip_addr *address);
 uint64_t addresses_since(const struct addresses *a, const struct ip_addr *address);
 /* The same for when its first client came there, or the provider sent the address here. */
 uint64_t addresses_clients_since(const struct addresses *a, const struct ip_addr *address);
+/* Returns the MAC address with which this node answers for an address, or NULL if it does not. Caller frees. */
+char *addresses_mac(const struct addresses *a, const struct ip_addr *address);
 /* Why this node does not have an address that it should have, or why its command fails; NULL: no problem. */
 const char *addresses_problem(const struct addresses *a, const struct ip_addr *address);

@@ -153,6 +153,7 @@ def test_two_families(pools):
     pools.client.run(f"ip neighbour del proxy {ADDRESS6} dev eth0")
     for command in ("pool", "status", "lb"), ("pool", "endpoints", "lb"), ("why", "--all", f"[{ADDRESS6}]:80"), ("why", "--all", "http://a.example"):
         wait_said(pools, f"{first.address} has the address {ADDRESS6}", *command)
+    wait_said(pools, f"80 {ADDRESS} -", "pool", "endpoints", "lb")
     assert "pool-address" not in problems(first)
     pools.change("create", {"name": "other", "address": ADDRESS6, "haproxy": {}}, "pool lb has")
 

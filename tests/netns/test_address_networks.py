@@ -253,9 +253,15 @@ def test_the_majority_is_unsure_of_a_site_whose_holder_is_cut_off():
         site.set_port(holder, "private", "nomaster")
         wait_standings("unsure", "down")
         site.keeps_working(2)
-        assert f"{holder.name} had it" in " ".join(private.vipctl("status", json=False, check=False).stdout.split())
+        for command, words in [(["status"], f"{holder.name} is cut off, but has its address"),
+                               (["why", f"http://{SHARED}/"], f"{holder.name} has the address"),
+                               (["pool", "status", "expose-203-0-113-100"], "No node that is reached has")]:
+            assert words in " ".join(private.vipctl(*command, json=False, check=False).stdout.split())
         assert site.master.run(f"curl -sf --noproxy * -m2 http://{SHARED}:90/", check=False).returncode != 0
+        site.master.run(f"ip address add {SHARED}/32 dev eth1")
         site.set_port(holder, "public", "down")
+        wait_standings("down", "down")  # Only a stranger answers now.
+        site.master.run(f"ip address del {SHARED}/32 dev eth1")
         wait_standings("down", "ok")
 
 

@@ -292,6 +292,7 @@ def test_an_internal_pool_stays_open(rented, is_public):
     start_internal(rented, [{"bindPort": 15000}], close_public="yes" if is_public else "no",
                    node_address=rented.public.address)
     assert ask(rented.visitor, f"{OUTER}:15000") == 200
+    wait_until(lambda: OUTER in rented.vipctl("pool", "endpoints", "internal"), "the open address is listed")
 
 
 def test_an_internal_pool_serves_a_lan_with_public_ipv6():

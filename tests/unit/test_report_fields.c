@@ -22,6 +22,7 @@
 	"'certificate_errors':{'a.org':'refused'},"                                            \
 	"'holds':'10.0.0.50','holds_since':5,'address_error':'four',"                          \
 	"'holds6':'fd00::50','holds6_since':6,'address6_error':'six',"                         \
+	"'holds_mac':'02:00:00:00:00:01','refuses_others':true,"                               \
 	"'no_carrier':true,'no_gateway':true,'only_errors':{'f':true},'clients_since':7}"
 #define NODE                                                                          \
 	"{'role':'*','address':'10.0.0.1','external':'192.0.2.1','own':['10.0.0.1']," \

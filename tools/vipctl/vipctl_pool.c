@@ -314,17 +314,19 @@ static bool show_address(json_object *pool, size_t which)
 {
 	AUTO_FREE char *address = xstrdup(get_text(get(pool, "document"), pool_address_names[which], ""));
 	json_object *instances = get(pool, "instances");
-	bool found = false, refused = false;
+	bool found = false, refused = false, is_beyond = false;
 
 	address[strcspn(address, "/")] = '\0';
 	if (!*address)
 		return true;
 	putchar('\n');
 	FOR_ITEMS (instance, instances) {
-		const struct address_report a = pool_report_read(instance).addresses[which];
+		const struct pool_report report = pool_report_read(instance);
+		const struct address_report a = report.addresses[which];
 		const char *error = a.error;
 		const char *host = get_text(instance, "host", "?");
 
+		is_beyond |= pool_report_holder_beyond(&report) != NULL;
 		if (!a.holds.family)
 			continue;
 		if (get_bool(instance, "silent"))
@@ -336,7 +338,7 @@ static bool show_address(json_object *pool, size_t which)
 		found = true;
 	}
 	if (!found)
-		printf("No node has the address %s.\n", address);
+		printf("No node %shas the address %s.\n", is_beyond ? "that is reached " : "", address);
 	FOR_ITEMS (instance, instances) {
 		const struct address_report a = pool_report_read(instance).addresses[which];
 
@@ -480,34 +482,67 @@ static const struct pool_frontend *find_frontend(const struct pool *p, const cha
 	return NULL;
 }
 
-/* One row for each node that has this frontend, or only one if the frontend listens at a single address. */
-static void add_endpoint_rows(
-	struct columns *c, json_object *instances, const struct pool *p, const char *name)
+/* Only the first row of a frontend has its name and port. */
+struct endpoint_rows {
+	struct columns *columns;
+	const char *name, *port;
+};
+
+static void add_row(struct endpoint_rows *rows, const char *internal, const char *external)
 {
+	const char *const cells[] = {rows->name, rows->port, internal, external};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cells); i++)
+		columns_add(rows->columns, "%s", cells[i]);
+	rows->name = rows->port = "";
+}
+
+static void add_address(struct endpoint_rows *rows, const struct ip_addr *address)
+{
+	bool is_public = node_is_usable(address) && !node_is_private(address);
+	char text[IP_ADDR_STRLEN];
+
+	ip_addr_format(address, text);
+	add_row(rows, is_public ? "-" : text, is_public ? text : "-");
+}
+
+/* Adds the pool's own addresses at which a frontend listens that is bound to `bound`. */
+static void add_own_addresses(
+	struct endpoint_rows *rows, const struct pool *p, const struct ip_addr *bound)
+{
+	if (p->address.family == bound->family)
+		add_address(rows, &p->address);
+	if (p->address6.family == bound->family)
+		add_address(rows, &p->address6);
+}
+
+/* Adds the addresses at which a frontend listens. The list of pools lacks the nodes' other addresses, so a frontend at
+ * :: is shown with their main ones, also if these are of IPv4. `p` may be NULL. */
+static void add_endpoint_rows(
+	struct endpoint_rows rows, json_object *instances, const struct pool *p)
+{
+	const char *name = rows.name;
 	const struct pool_frontend *f = find_frontend(p, name);
-	bool is_stats = p && !f && str_equal(name, "stats"), first = true;
+	bool is_stats = p && !f && str_equal(name, "stats");
 	bool is_internal = f ? pool_is_internal(p, f) : is_stats && pool_has_internal_stats(p);
-	const char *bound = f ? f->address : is_stats ? p->haproxy->stats->address : "0.0.0.0";
-	struct ip_addr only;
-	bool has_only = !pool_address_is_any(bound) && ip_addr_parse(bound, &only) == 0;
+	const char *bound_text = f ? f->address : is_stats ? p->haproxy->stats->address : "";
+	struct ip_addr bound;
 
-	FOR_ITEMS (instance, instances) {
-		json_object *port = get(pool_report_read(instance).ports, name);
-
-		if (!port)
-			continue;
-		columns_add(c, "%s", first ? name : "");
-		columns_add(c, "%s", first ? json_object_get_string(port) : "");
-		if (has_only) {
-			bool is_public = node_is_usable(&only) && !node_is_private(&only);
-
-			columns_add(c, "%s", is_public ? "-" : bound);
-			columns_add(c, "%s", is_public ? bound : "-");
+	if (p && ip_addr_parse(bound_text, &bound) == 0) {
+		if (!pool_address_is_any(bound_text)) {
+			add_address(&rows, &bound);
 			return;
 		}
-		columns_add(c, "%s", get_text(instance, "address", "?"));
-		columns_add(c, "%s", is_internal ? "-" : get_text(instance, "external", "-"));
-		first = false;
+		if (f)
+			add_own_addresses(&rows, p, &bound);
+	}
+	FOR_ITEMS (instance, instances) {
+		const struct pool_report report = pool_report_read(instance);
+		bool is_closed = is_internal && report.refuses_others;
+
+		if (get(report.ports, name))
+			add_row(&rows, get_text(instance, "address", "?"),
+				is_closed ? "-" : get_text(instance, "external", "-"));
 	}
 }
 
@@ -526,11 +561,11 @@ static int show_endpoints(const struct options *o, json_object *pool)
 			continue;
 		json_object_object_foreach(ports, name, port)
 		{
-			(void)port;
 			if (json_object_object_get_ex(seen, name, NULL))
 				continue;
 			json_object_object_add(seen, name, NULL);
-			add_endpoint_rows(c, instances, p, name);
+			add_endpoint_rows((struct endpoint_rows){c, name, json_object_get_string(port)},
+				instances, p);
 		}
 	}
 	columns_print(c, stdout, 0);

@@ -98,6 +98,7 @@ static void tidy_instance(json_object *instance)
 	keep_type(instance, "next", json_type_int);
 	keep_type(instance, "error", json_type_string);
 	keep_type(instance, "certificates", json_type_string);
+	keep_type(instance, "holds_mac", json_type_string);
 	keep_type(instance, "certificate_errors", json_type_object);
 	keep_type(instance, fault_keys[POOL_FAULT_FAILING], json_type_array);
 	keep_map(instance, "ports", json_type_int);
@@ -225,6 +226,8 @@ struct pool_report pool_report_read(json_object *json)
 		.no_authority = read_flag(json, "no_authority"),
 		.certificates = read_text(json, "certificates"),
 		.certificate_errors = read_map(json, "certificate_errors"),
+		.holds_mac = read_text(json, "holds_mac"),
+		.refuses_others = read_flag(json, "refuses_others"),
 		.no_carrier = read_flag(json, "no_carrier"),
 		.no_gateway = read_flag(json, "no_gateway"),
 		.only_errors = read_map(json, "only_errors"),
@@ -345,6 +348,14 @@ static bool covers_all_sites(const struct pool_report *p)
 {
 	return p->sites &&
 	       (p->other_sites_valid || json_object_object_length(p->sites) < REPORT_SITES_MAX);
+}
+
+const char *pool_report_holder_beyond(const struct pool_report *p)
+{
+	const char *error = str_or(p->addresses[0].error, "");
+
+	return str_starts_with(error, POOL_ADDRESS_BEYOND) ? error + strlen(POOL_ADDRESS_BEYOND)
+							   : NULL;
 }
 
 bool pool_report_covers_site(const struct pool_report *p, const char *host)
@@ -557,6 +568,8 @@ json_object *pool_report_write(const struct pool_report *p)
 	write_shared(o, "certificate_errors", p->certificate_errors);
 	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
 		write_address(o, &address_keys[i], &p->addresses[i]);
+	write_text(o, "holds_mac", p->holds_mac);
+	write_flag(o, "refuses_others", p->refuses_others);
 	write_flag(o, "no_carrier", p->no_carrier);
 	write_flag(o, "no_gateway", p->no_gateway);
 	write_shared(o, "only_errors", p->only_errors);

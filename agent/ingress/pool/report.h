@@ -24,6 +24,8 @@
 #define POOL_PORT_TAKEN " is that of pool "
 /* The start of the error for an address at which another machine answers. Its MAC address follows. */
 #define POOL_ADDRESS_TAKEN "another machine has it: "
+/* The start of that error if the machine is a node that counts as down. Its name follows. */
+#define POOL_ADDRESS_BEYOND "a node that is cut off still has it: "
 /* The words for pool_report.taken_stats_port. They follow the name of a node, and take the port. */
 #define POOL_STATS_TAKEN "has no statistics and no health URL: it leaves port %d to another program"
 
@@ -161,6 +163,10 @@ struct pool_report {
 	/* Up to 10 hosts that get no new certificate: {"example.com": "WHY"}. */
 	json_object *certificate_errors;
 	struct address_report addresses[POOL_N_ADDRESSES];
+	/* The node answers for the pool's `address` with this MAC address. 0.10.0 does not send it. */
+	const char *holds_mac;
+	/* The node refuses clients from outside at the pool's internal frontends (haproxy/inside.h). */
+	bool refuses_others;
 	/* The interface of the pool's address has no carrier. Without an address, the node's public interface counts. */
 	bool no_carrier;
 	/* The gateway on the interface of the pool's address has stopped answering. */
@@ -183,6 +189,9 @@ json_object *pool_report_write(const struct pool_report *p);
 /* Returns a message like "backend web on 10.0.0.1: WHY" for the first backend that is down. Returns NULL if none is, or
  * if the pool does not run. Caller frees. */
 char *pool_report_outage(const struct pool_report *p, const char *node);
+
+/* Returns the name of the node beyond a split that this report's node has found at the pool's `address`, or NULL. */
+const char *pool_report_holder_beyond(const struct pool_report *p);
 
 /* Returns whether the report tells the state of the certificate for this host name with TLS. */
 bool pool_report_covers_site(const struct pool_report *p, const char *host);

@@ -122,25 +122,6 @@ static const struct site_node *list_nodes(
 	return list;
 }
 
-/* Returns the value for site_input.lost_holder, which is allocated in s->texts. */
-static const char *find_lost_holder(const struct sites *s, const struct pool_sites *p)
-{
-	const struct liveness *l = cluster_liveness(s->d->cluster);
-
-	for (size_t i = 0; p->addresses[0].family && i < s->reports.n; i++) {
-		const struct overlay_node *node = liveness_get(l, s->reports.list[i].node);
-		struct pool_report said;
-
-		if (!node || node->status != GOSSIP_STATUS_DOWN || node->leaving)
-			continue;
-		said = report_pool(&s->reports.list[i], p->pool);
-		if (ip_addr_equal(&said.addresses[0].holds, &p->addresses[0]))
-			return liveness_name(
-				l, node->addresses, 0, arena_alloc(s->texts, HOST_STRLEN));
-	}
-	return NULL;
-}
-
 /* ---- the standings ---- */
 
 /* Returns whether the site is closed in its pool, while another pool has servers for the name. */
@@ -163,7 +144,6 @@ static void judge_pool(struct sites *s, struct watched_pool *p)
 		.now = time(NULL), .texts = s->texts};
 
 	in.nodes = list_nodes(s, &p->sites, &in.n_nodes);
-	in.lost_holder = find_lost_holder(s, &p->sites);
 	if (in.why_unsure || site_has_entrance(&in))
 		p->served_at = now_ns();
 	in.may_be_moving = now_ns() < p->served_at + MOVE_TIME;

@@ -269,16 +269,7 @@ static struct fault lack_of_entrance(
 	return f;
 }
 
-static bool is_address_answered(const struct site_input *in)
-{
-	for (const struct site_node *n = in->nodes; n < in->nodes + in->n_nodes; n++)
-		if (str_starts_with(str_or(n->report.addresses[0].error, ""), POOL_ADDRESS_TAKEN))
-			return true;
-	return false;
-}
-
-/* Returns whether all servers of the target are known to be on this side of a split. */
-static bool is_only_here(const struct site_input *in, const struct site_target *t)
+static bool has_server_beyond(const struct site_input *in, const struct site_target *t)
 {
 	const struct vip_table *table = in->vips->table;
 	const struct vip *vip = table ? vip_table_find(table, &t->service) : NULL;
@@ -288,21 +279,33 @@ static bool is_only_here(const struct site_input *in, const struct site_target *
 			liveness_find(in->vips->liveness, &vip->backends[i].agent);
 
 		if (host && host->status == GOSSIP_STATUS_DOWN)
-			return false;
+			return true;
 	}
-	return vip && !t->has_raw_server;
+	return false;
 }
 
-/* A host keeps a pool's address only while its vipd renews it. So if the address still answers, its last holder is
- * probably alive, and only cut off from the cluster. */
-static bool may_be_served_beyond(const struct site_input *in, const struct site *site)
+/* Returns the name of a node beyond a split that has the pool's address, and may serve the site; or NULL. */
+static const char *find_server_beyond(const struct site_input *in, const struct site *site)
 {
-	if (!in->lost_holder || !is_address_answered(in))
-		return false;
-	for (const struct site_target *t = site->targets; t; t = t->next)
-		if (!is_only_here(in, t))
-			return true;
-	return !site->targets;
+	const char *holder = NULL;
+
+	for (size_t i = 0; i < in->n_nodes && !holder; i++)
+		holder = pool_report_holder_beyond(&in->nodes[i].report);
+	for (const struct site_target *t = site->targets; holder && t; t = t->next)
+		if (has_server_beyond(in, t))
+			return holder;
+	return NULL;
+}
+
+static struct fault check_without_holder(const struct site_input *in, const struct site *site)
+{
+	const char *holder = find_server_beyond(in, site);
+
+	if (!holder)
+		return lack_of_entrance(in, 0, VERDICT_DOWN);
+	return (struct fault){VERDICT_UNSURE,
+		TEXT(in, "%s is cut off, but has its address and may serve it", holder),
+		SITE_FIX_BEYOND};
 }
 
 /* Returns a fault if HAProxy is gone or hangs on a node, and no other node has replaced that one. This matters only
@@ -332,14 +335,8 @@ static struct fault check_site(const struct site_input *in, const struct site *s
 
 	if (in->why_unsure)
 		return (struct fault){VERDICT_UNSURE, in->why_unsure};
-	if (!is_reached_at(in, 0) && may_be_served_beyond(in, site))
-		return (struct fault){VERDICT_UNSURE,
-			TEXT(in, "its address still answers, but %s had it, and is not reached",
-				in->lost_holder),
-			TEXT(in, "run vipctl status on %s, and repair its network",
-				in->lost_holder)};
 	if (!is_reached_at(in, 0))
-		return lack_of_entrance(in, 0, VERDICT_DOWN);
+		return check_without_holder(in, site);
 	for (size_t i = 0; i < in->n_nodes; i++)
 		if (gets_visitors(in, &in->nodes[i], 0))
 			add_part(&nodes, check_node(in, &in->nodes[i], site));

@@ -13,7 +13,8 @@
  *
  * A backend that a pool reaches only by `defaultBackend`, a path or `hostReg` is no site.
  * A site whose service is down is degraded while a raw server works (ingress/haproxy/faults.h).
- * A site is unsure if a host beyond a split of the network may still serve it.
+ * A site is unsure if both its address and a server of its VIP are beyond a split of the network. Without a VIP,
+ * it counts as down then, although it may be served.
  * A site whose only visitor keeps asking for a broken page is degraded.
  * If a backend's own certificate expires, the site is down, but `vipctl why` speaks only of a failed check.
  *
@@ -23,6 +24,8 @@
 #include "agent/inspect/sites/list.h"
 #include "agent/inspect/standing/standing.h"
 
+#define SITE_FIX_BEYOND \
+	"it may still serve visitors, so run vipctl status there, and repair its network"
 #define SITE_FIX_AUTHORITY \
 	"put the certificate of the servers' CA into that file; vipd then loads it"
 
@@ -41,8 +44,6 @@ struct site_input {
 	const struct pool_sites *pool;
 	size_t n_nodes;
 	const struct site_node *nodes;
-	/* A host that is down has had the pool's `address`, by its last report. This is its name, or NULL. */
-	const char *lost_holder;
 	const struct why_input *vips;
 	/* This text says why the nodes' reports may be missing or old. It is NULL if they are
 	 * current. */

@@ -319,10 +319,17 @@ static void check_node(struct walk *w, const struct listed_instance *instance, e
 static void check_own_address(struct walk *w, const struct place *p, const char *address,
 	size_t index, enum severity otherwise)
 {
+	const char *beyond = NULL;
 	size_t n_holders = 0;
 
-	FOR_INSTANCES (instance, p->listed)
+	FOR_INSTANCES (instance, p->listed) {
 		n_holders += instance->report.addresses[index].holds.family != AF_UNSPEC;
+		beyond = beyond ?: pool_report_holder_beyond(&instance->report);
+	}
+	if (beyond && !n_holders) {
+		step(w, otherwise, SITE_FIX_BEYOND, "%s has the address %s, but is cut off", beyond, address);
+		return;
+	}
 	FOR_INSTANCES (instance, p->listed) {
 		const char *node = host_of(w, instance),
 			   *error = instance->report.addresses[index].error;
