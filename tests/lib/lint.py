@@ -18,6 +18,8 @@ EXEMPT = pathlib.Path("tests/lint-exempt.txt")
 NO_SOURCES = re.compile(r"(build|obj-)[^/]*|debian/[^/]*|(.*/)?(\.(?!ci$)[^/]*|__pycache__)")
 # Each version of clang-format lays code out differently, and each one of clang-tidy has other checks.
 VERSIONS = {"clang-format": "14", "clang-tidy": "14"}
+# These get so many files at once, because their start takes long. They judge each file alone all the same.
+BATCHES = {"clang-format": 50, "clang-tidy": 10, "flake8": 50}
 
 
 def files():
@@ -66,7 +68,7 @@ def linters(path, build):
         return {"clang-format": ["clang-format", "--dry-run", "--Werror"],
                 "clang-tidy": ["clang-tidy", "--quiet", "-p", commands_for_clang(build), "--extra-arg=-w"]}
     if path.suffix == ".py" or re.match(rb"#!.*\bpython", first_line):
-        found = {"flake8": [sys.executable, "-m", "flake8", "--max-line-length=120"]}
+        found = {"flake8": [sys.executable, "-m", "flake8", "--jobs=1", "--max-line-length=120"]}
         if path.parts[0] != "tests":
             # Modules that it imports may be exempt, or have no types.
             found["mypy"] = [sys.executable, "-m", "mypy", "--strict", "--allow-untyped-calls",
@@ -87,12 +89,30 @@ def why_skipped(name):
         return f"{name} is not version {VERSIONS[name]}, which Debian 12 has"
 
 
-def check(name, path, command):
-    if why_skipped(name):
-        return name, path, ""
-    done = subprocess.run([*command, path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
+def complaint_of(command, paths):
+    done = subprocess.run([*command, *paths], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
     said = re.sub(r"(?m)^\d+ warnings? generated\.\n", "", done.stdout).lstrip()
-    return name, path, (said or f"status {done.returncode}") if done.returncode else ""
+    return (said or f"status {done.returncode}") if done.returncode else ""
+
+
+def check(name, command, paths):
+    """If the linter finds a fault in several files, it runs again for each, to tell which have one."""
+    complaint = "" if why_skipped(name) else complaint_of(command, paths)
+    if complaint and len(paths) > 1:
+        return [result for path in paths for result in check(name, command, [path])]
+    return [(name, path, complaint) for path in paths]
+
+
+def batches(paths, build):
+    """(linter, command, files) for each run of a linter, in the order of their first files."""
+    found, last = [], {}
+    for path in paths:
+        for name, command in linters(path, build).items():
+            if name not in last or len(last[name]) == BATCHES.get(name, 1):
+                last[name] = []
+                found.append((name, command, last[name]))
+            last[name].append(path)
+    return found
 
 
 def checks(build, pattern, changed, only_changed):
@@ -105,9 +125,9 @@ def checks(build, pattern, changed, only_changed):
                                       for path in sorted(exempt - present))
     paths = sorted((present - exempt) & changed) + ([] if only_changed else sorted(present - exempt - changed))
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        started = [pool.submit(check, name, path, command) for path in paths if pattern in str(path)
-                   for name, command in linters(path, build).items()]
-        yield from (one.result() for one in started)
+        started = [pool.submit(check, *batch) for batch in batches((p for p in paths if pattern in str(p)), build)]
+        for one in started:
+            yield from one.result()
 
 
 def main(only_changed, build, report, pattern=""):

@@ -61,6 +61,18 @@ def test_a_fault_fails_unless_the_file_is_exempt(lint, linter, name, text):
     assert lint({name: text}, exempt=name) == []
 
 
+@pytest.mark.parametrize("linter, suffix, good, bad", [
+    ("clang-format", "c", "int a;\n", "int  a;\n"),
+    ("clang-tidy", "h", "int a;\n", NULL_READ),
+    ("flake8", "py", "a = 1\n", "print(undefined)\n"),
+], ids=["format", "tidy", "flake8"])
+def test_of_several_files_only_those_with_a_fault_fail(lint, linter, suffix, good, bad):
+    if why := why_skipped(linter):
+        pytest.skip(why)
+    files = {f"tests/{name}.{suffix}": bad if name in "bd" else good for name in "abcde"}
+    assert lint(files) == [f"{linter} tests/{name}.{suffix}" for name in "bd"]
+
+
 def test_a_formatter_of_another_version_runs_only_in_ci(lint, tmp_path, monkeypatch):
     (tmp_path / "build").mkdir()
     (tmp_path / "build/clang-format").write_text("#!/bin/sh\necho clang-format version 19.1.7; exit 1\n")
