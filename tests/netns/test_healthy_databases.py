@@ -44,7 +44,10 @@ class Pooled(Postgres):
         self.wait_pooled(host)
 
     def wait_pooled(self, host):
-        wait_until(lambda: host.run(self.shell(host), input="select 1", check=False).stdout, "PgBouncer serves")
+        """Each user has a pool, which refuses logins for `server_login_retry` after one has failed."""
+        for user in "app", "vipd":
+            command = [*self.shell(host), "-U", user]
+            wait_until(lambda c=command: host.run(c, input="select 1", check=False).stdout, f"PgBouncer serves {user}")
 
     def bring_up(self, node, is_primary):
         super().bring_up(node, is_primary)
