@@ -3,6 +3,7 @@
 import platform
 import shutil
 import signal
+import time
 
 import failover
 import pytest
@@ -48,11 +49,17 @@ class Pooled(Postgres):
         for user in "app", "vipd":
             command = [*self.shell(host), "-U", user]
             wait_until(lambda c=command: host.run(c, input="select 1", check=False).stdout, f"PgBouncer serves {user}")
+        # Two failed checks keep a standby in use. One must pass before a leap of the clocks cuts the third short.
+        time.sleep(2)
 
     def bring_up(self, node, is_primary):
         super().bring_up(node, is_primary)
         if node in self.poolers:
             self.wait_pooled(node)
+
+    def switch_over(self, primary, standby):
+        super().switch_over(primary, standby)
+        self.wait_pooled(primary)
 
 
 @pytest.mark.parametrize("asked_port", [5432, 6432], ids=["postgres-is-asked", "the-pooler-is-asked"])
