@@ -82,7 +82,7 @@ def test_halves(pools):
     first = wait_holder(pools)
     cluster.close_port(61420, [first])
     other = next(n for n in pools.public if n != first)
-    wait_until(lambda: "another machine has it" in pools.vipctl("status", "lb", node=other).stdout, "another node wants the address")
+    wait_said(pools, f"{other.address} cannot take it: a node that is cut off still has it: {first.address}", "pool", "status", "lb")
     end = time.monotonic() + 2
     while time.monotonic() < end:
         assert holders(pools) == [first] and answers(pools)
