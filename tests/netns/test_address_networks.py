@@ -257,7 +257,8 @@ def test_the_majority_is_unsure_of_a_site_whose_holder_is_cut_off():
                                (["why", f"http://{SHARED}/"], f"{holder.name} has the address"),
                                (["pool", "status", "expose-203-0-113-100"], "No node that is reached has")]:
             assert words in " ".join(private.vipctl(*command, json=False, check=False).stdout.split())
-        assert site.master.run(f"curl -sf --noproxy * -m2 http://{SHARED}:90/", check=False).returncode != 0
+        far = ["curl", "-sf", "--noproxy", "*", "-m2", f"http://{SHARED}:90/"]
+        assert site.master.run(far, check=False).returncode != 0
         site.master.run(f"ip address add {SHARED}/32 dev eth1")
         site.set_port(holder, "public", "down")
         wait_standings("down", "down")  # Only a stranger answers now.
