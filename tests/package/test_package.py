@@ -45,7 +45,7 @@ def bare(cluster):
         for name in ("first", "second", "ingress"):
             m.path(f"/root/{name}.deb").write_bytes((PACKAGES / f"{name}.deb").read_bytes())
         # As the guide has it.
-        shutil.copy(m.path("/root/first.deb"), m.path("/root/vipd_0.11.0_amd64.deb"))
+        shutil.copy(m.path("/root/first.deb"), m.path("/root/vipd_0.12.0_amd64.deb"))
         cluster.master.spawn("resolver", ["dnsmasq", "-k", "-C/dev/null", "-R", "-h", "--pid-file=", "-uroot", "-z",
                                           "-a10.0.0.1", "--local=/#/", f"--host-record={OTHER_NAME},{OTHER_ADDRESS}"])
         m.run("rm /etc/resolv.conf; echo nameserver 10.0.0.1 >/etc/resolv.conf; systemctl restart systemd-resolved")

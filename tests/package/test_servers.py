@@ -15,7 +15,7 @@ from vms import BOOT_TIME, SUBNET, Network
 PATIENCE = 60
 DHCP = "auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n"
 # The release 0.10.0 is the only one that has vipd-setup-dns.
-OLD_RELEASE = "b117ae3"
+OLD_RELEASE = "c0427b2"
 LACKS_OLD_RELEASE = subprocess.run(["git", "-C", REPO, "cat-file", "-e", OLD_RELEASE], capture_output=True).returncode
 
 

@@ -15,7 +15,7 @@ import vms
 from cluster import REPO
 from roots import output, run_in_guest
 
-LAST_RELEASE = "b117ae3"
+LAST_RELEASE = "c0427b2"
 
 
 @pytest.mark.long
