@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Pools on a real HAProxy, with real tasks and clients: apply_pools.c does what vipd would do, and this file counts the
 requests that fail meanwhile."""
+import contextlib
+import glob
 import json
 import pathlib
 import re
+import select
 import shutil
 import signal
 import socket
@@ -13,7 +16,9 @@ import time
 
 import pytest
 from cluster import BUILD, REPO, Cluster, wait_until
-from public import make_autocert
+from namespace import inside
+from optional import needs
+from public import ask_haproxy, make_autocert
 from timing import in_time, unless_stalled
 
 POOLS = REPO / "tests" / "golden" / "pools"
@@ -31,9 +36,10 @@ class Ingress:
     def __init__(self, cluster, folder):
         self.cluster, self.folder, self.node, self.haproxy = cluster, folder, cluster.nodes[0], None
         self.client = cluster.master
-        self.driver = subprocess.Popen(
-            ["nsenter", f"--net=/run/netns/{self.node.netns}", BUILD / "tests" / "netns" / "apply-pools", folder],
-            text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        with (folder / "driver.log").open("w") as log:
+            self.driver = subprocess.Popen(
+                ["nsenter", f"--net=/run/netns/{self.node.netns}", BUILD / "tests" / "netns" / "apply-pools", folder],
+                text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
 
     def ask(self, line):
         self.driver.stdin.write(line + "\n")
@@ -58,10 +64,10 @@ class Ingress:
         self.error = more[2] if len(more) > 2 else ""
         return outcome, int(reloaded.removeprefix("reloaded="))
 
-    def start(self):
+    def start(self, under=()):
         """Returns when a worker answers. The socket alone says little: that of a killed HAProxy lives a moment longer."""
         (self.folder / "haproxy.sock").unlink(missing_ok=True)
-        self.haproxy = self.node.spawn("haproxy", ["haproxy", "-W", "-S", f"{self.folder}/master.sock,mode,600",
+        self.haproxy = self.node.spawn("haproxy", [*under, "haproxy", "-W", "-S", f"{self.folder}/master.sock,mode,600",
                                                    "-f", self.folder / "config"])
         self.haproxy.wait_listening(self.folder / "haproxy.sock")
         with socket.socket(socket.AF_UNIX) as s:
@@ -70,9 +76,15 @@ class Ingress:
             s.sendall(b"show info\n")
             assert s.makefile().read()
 
+    def only_the_newest_accepts(self):
+        """Else an old worker could get a connection to port 80, and the newest would end with the next reload."""
+        owners = re.findall(r"pid=(\d+)", self.node.run("ss -Hltnp sport = :80").stdout)
+        return len(set(owners) - {str(self.haproxy.popen.pid)}) == 1
+
     def close(self):
         self.driver.stdin.close()
         self.driver.wait()
+        print((self.folder / "driver.log").read_text())
         if self.haproxy:
             self.haproxy.kill()
         self.cluster.control("reset")
@@ -386,14 +398,9 @@ def test_one_owner_reloads_all_the_time(ingress):
             ingress.driver.stdin.write(f'publish lb.@F/{app}:0 {host} {port} {{"port":{own}}}\n')
         return ingress.apply()
 
-    def only_the_newest_accepts():
-        """Else an old worker could get the stream, and the newest would end with the next reload."""
-        owners = re.findall(r"pid=(\d+)", ingress.node.run("ss -Hltnp sport = :80").stdout)
-        return len(set(owners) - {str(ingress.haproxy.popen.pid)}) == 1
-
     since = time.monotonic()
     for i in range(22):
-        wait_until(only_the_newest_accepts, "the old workers have closed the port")
+        wait_until(ingress.only_the_newest_accepts, "the old workers have closed the port")
         out = ingress.folder / f"stream{i}"
         streams.append(ingress.client.spawn(out.name, ["curl", "-sN", "-o", out, f"http://{address}/stream"]))
         wait_until(out.exists, "the stream is open", interval=0.01)
@@ -405,6 +412,52 @@ def test_one_owner_reloads_all_the_time(ingress):
     assert all(stream.running for stream in streams)
     for stream in streams:
         stream.kill()
+
+
+@pytest.mark.long
+def test_quiet_connections_hold_up_a_change_for_an_hour_at_most(ingress):
+    """Each of 60 old processes has three connections, but one has two. Then HAProxy's clock leaps."""
+    needs("faketime")
+    clock, ends = ingress.folder / "clock", []
+    clock.write_text("+0\n")
+    document = {**pool(protocol="TCP"), "haproxyGroups": ["external"]}
+    document["haproxy"]["backends"][0].update(protocol="TCP", services=[
+        {"endpoint": {"type": "ADDRESS", "address": "127.0.0.1", "port": 7000, "check": {"enabled": False}}}])
+    ingress.set_pool(document)
+    ingress.apply()
+    ingress.start(["env", f"LD_PRELOAD={glob.glob('/usr/lib/*/faketime/libfaketimeMT.so.1')[0]}", "DONT_FAKE_MONOTONIC=1",
+                   f"FAKETIME_TIMESTAMP_FILE={clock}", "FAKETIME_CACHE_DURATION=1"])
+
+    def publish(port):
+        ingress.driver.stdin.write(f'publish lb.@F/app{port}:0 127.0.0.1 7001 {{"port":{port}}}\n')
+        return ingress.apply()
+
+    def processes():
+        with contextlib.suppress(ConnectionError):
+            return ask_haproxy(ingress.folder / "master.sock", "show proc")
+        return ""
+
+    def ended():
+        return [i for i, client in ends if select.select([client], [], [], 0)[0]]
+
+    with contextlib.ExitStack() as sockets, inside(ingress.node.netns):
+        server = sockets.enter_context(socket.create_server(("127.0.0.1", 7000)))
+        server.settimeout(30)
+        for i in range(60):
+            wait_until(ingress.only_the_newest_accepts, "the old workers have closed the port")
+            for _ in range(2 if i == 30 else 3):
+                ends.append((i, sockets.enter_context(socket.create_connection(("127.0.0.1", 80), 30))))
+                sockets.enter_context(server.accept()[0])
+            assert publish(10000 + i) == ("done", 1), ingress.error
+        wait_until(lambda: processes().count(" worker ") == 61, "the master answers again")
+        assert publish(10060) == ("done", 0)
+        assert ended() == []
+        clock.write_text("+3700\n")
+        wait_until(lambda: processes().count("0d01h") == 62, "an hour has passed for HAProxy")
+        assert publish(10060) == ("done", 1), ingress.error
+        wait_until(lambda: processes().count(" worker ") == 60, "59 old processes are left")
+        assert ended() == [30, 30]
+        assert "ended the 2 connections of process" in (ingress.folder / "driver.log").read_text()
 
 
 SILENT = """

@@ -190,6 +190,31 @@ static void test_reloads_wait_while_old_processes_are_many(void **state)
 	reloads_done(&r);
 }
 
+/* Process 12 began long ago, but it may have been replaced only when 13 began. */
+static void test_old_processes_age_an_hour_after_their_successor_began(void **state)
+{
+	static const char processes[] = "#<PID> <type> <reloads> <uptime> <version>\n"
+					"1      master 9 [failed: 0] 3d00h00m00s 2.6.12\n"
+					"# workers\n"
+					"14     worker 0 0d00h00m01s 2.6.12\n"
+					"# old workers\n"
+					"13     worker 1 0d00h59m59s 2.6.12\n"
+					"11     worker 5 0d01h00m00s 2.6.12\n"
+					"12     worker 4 0d01h00m00s 2.6.12\n"
+					"10     worker 9 3d00h00m00s 2.6.12\n";
+	size_t n;
+	AUTO_FREE struct haproxy_process *aged = reloads_find_aged(processes, &n);
+
+	assert_int_equal(n, 2);
+	assert_int_equal(aged[0].pid, 10);
+	assert_int_equal(aged[1].pid, 11);
+	assert_int_equal(reloads_count_recent(processes), 2);
+	assert_int_equal(reloads_count_recent("# workers\n14 worker 0 0d01h00m00s 2.6.12\n"
+					      "# old workers\n13 worker 1 0d01h00m00s 2.6.12\n"),
+		0);
+	assert_int_equal(reloads_count_recent(""), 0);
+}
+
 static void assert_plan(const char *have, const char *want, const char *expected)
 {
 	AUTO_FREE char *commands = NULL;
@@ -219,6 +244,7 @@ int main(void)
 		cmocka_unit_test(test_port),
 		cmocka_unit_test(test_options_that_name_a_private_file_serve_nobody),
 		cmocka_unit_test(test_reloads_wait_while_old_processes_are_many),
+		cmocka_unit_test(test_old_processes_age_an_hour_after_their_successor_began),
 		cmocka_unit_test(test_map),
 	};
 	AUTO_FREE char *error = NULL;

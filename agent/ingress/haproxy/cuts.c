@@ -8,7 +8,9 @@
 #include <stdio.h>
 
 #include "agent/base/array.h"
+#include "agent/base/log.h"
 #include "agent/base/util.h"
+#include "agent/ingress/haproxy/reloads.h"
 #include "agent/ingress/haproxy/runtime.h"
 
 #define MASTER_PID 0 /* This stands for the master process itself. */
@@ -93,19 +95,38 @@ static bool is_planned(const char *plan, const char *session)
 	return strstr(plan, name) != NULL;
 }
 
-static bool end_sessions(const char *master, long pid, const char *plan)
+/* The list of sessions also has vipd's own question. */
+static bool is_of_client(const char *session)
 {
-	AUTO_FREE char *sessions = ask_process(master, pid, "show sess"), *commands = NULL;
-	bool listed = sessions && strstr(sessions, " proto=");
-	char *rest = sessions, *line;
-	size_t n;
-	FILE *out = open_memstream(&commands, &n);
+	return strstr(session, " fe=") && !strstr(session, " fe=GLOBAL ");
+}
 
-	while ((line = strsep(&rest, "\n")))
-		if (is_planned(plan, line))
+/* Returns the commands that end the sessions in `plan`, or with NULL those of all clients. It destroys `sessions`, the answer to
+ * "show sess", which may be NULL. Caller frees. */
+static char *plan_shutdowns(long pid, char *sessions, const char *plan, size_t *ret_n)
+{
+	char *commands, *line;
+	size_t n_bytes;
+	FILE *out = open_memstream(&commands, &n_bytes);
+
+	*ret_n = 0;
+	while ((line = strsep(&sessions, "\n")))
+		if (plan ? is_planned(plan, line) : is_of_client(line)) {
 			fprintf(out, "@!%ld shutdown session %.*s\n", pid, (int)strcspn(line, ":"),
 				line);
+			++*ret_n;
+		}
 	fclose(out);
+	return commands;
+}
+
+static bool end_sessions(const char *master, long pid, const char *plan)
+{
+	AUTO_FREE char *sessions = ask_process(master, pid, "show sess");
+	bool listed = sessions && strstr(sessions, " proto=");
+	size_t n;
+	AUTO_FREE char *commands = plan_shutdowns(pid, sessions, plan, &n);
+
 	return runtime_tell(master, commands) == 0 && listed;
 }
 
@@ -151,4 +172,41 @@ bool cuts_in_old_processes(const char *master, const struct slots *wanted,
 			done &= cut_in_process(master, pid, wanted, dead, hung);
 	}
 	return done;
+}
+
+/* Returns the commands that end an old process, and their number. A reload waits for this, so the process gets little time. */
+static char *plan_end(const char *master, long pid, struct cuts_hung *hung, size_t *ret_n)
+{
+	AUTO_FREE char *question = xasprintf("@!%ld show sess", pid), *sessions = NULL;
+
+	if (!is_hung(hung, pid)) {
+		sessions = runtime_ask_briefly(master, question);
+		if (!sessions && errno == EAGAIN)
+			add_hung(hung, master, pid);
+	}
+	return plan_shutdowns(pid, sessions, NULL, ret_n);
+}
+
+void cuts_make_room(const char *master, struct cuts_hung *hung)
+{
+	AUTO_FREE char *processes = runtime_ask_briefly(master, "show proc"), *chosen = NULL;
+	size_t n_aged, fewest = SIZE_MAX;
+	AUTO_FREE struct haproxy_process *aged = reloads_find_aged(str_or(processes, ""), &n_aged);
+	long pid = 0;
+
+	for (size_t i = 0; i < n_aged && fewest > 1; i++) {
+		size_t n;
+		AUTO_FREE char *commands = plan_end(master, aged[i].pid, hung, &n);
+
+		if (n == 0 || n >= fewest) /* Without sessions, no command would end it. */
+			continue;
+		free(chosen);
+		chosen = STEAL(commands);
+		fewest = n;
+		pid = aged[i].pid;
+	}
+	if (chosen && runtime_tell(master, chosen) == 0)
+		log_warning("ingress: HAProxy has %zu old processes and must reload; ended the %zu "
+			    "connection%s of process %ld, which had the fewest",
+			reloads_count_old(processes), fewest, fewest == 1 ? "" : "s", pid);
 }

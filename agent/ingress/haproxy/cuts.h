@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /* After a reload, the old process of HAProxy stays until its connections have ended. This module ends those that lead
- * to a server which clients must leave, such as a dead host or a former primary. */
+ * to a server which clients must leave, such as a dead host or a former primary. It also ends whole processes when
+ * there are too many. */
 #include "agent/ingress/haproxy/slots.h"
 
 /* The processes that have hung when they were asked. To ask one again would delay all other changes, and each question
@@ -21,3 +22,7 @@ bool cuts_hung_have_woken(struct cuts_hung *hung, const char *master);
  * and one that hangs now is added. */
 bool cuts_in_old_processes(const char *master, const struct slots *wanted,
 	const struct slot_group *dead, struct cuts_hung *hung);
+
+/* Ends the sessions of one old process, and logs that. It chooses the aged process (reloads.h) with the fewest sessions, and of
+ * equals the oldest. It does nothing if none is aged. `hung` is used as above. */
+void cuts_make_room(const char *master, struct cuts_hung *hung);

@@ -122,8 +122,8 @@ static void settle_files(const struct haproxy_settings *settings, enum attempt a
 		folder_remove(old);
 }
 
-struct reload_result master_reload(
-	const struct haproxy_settings *settings, const char *fresh, const char *structure)
+struct reload_result master_reload(const struct haproxy_settings *settings, const char *fresh,
+	const char *structure, struct cuts_hung *hung)
 {
 	AUTO_FREE char *config = xasprintf("%s/config", settings->folder);
 	AUTO_FREE char *old = xasprintf("%s/old", settings->folder);
@@ -134,6 +134,8 @@ struct reload_result master_reload(
 	if (before.all < 0)
 		return (struct reload_result){.error = xstrdup("HAProxy does not reload")};
 	result.n_old = before.n_old;
+	if (hung && before.n_old >= RELOADS_OLD_MAX)
+		cuts_make_room(settings->master, hung);
 	/* In this order, the files that run are never in `fresh`, which the next vipd removes. */
 	/* NOLINTNEXTLINE(readability-suspicious-call-argument): the folder is to be called `old` */
 	r = rename(fresh, old) < 0 ? -errno : exchange(old, config);

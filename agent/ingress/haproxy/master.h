@@ -9,6 +9,7 @@
  * known. They return only if HAProxy refuses the new ones. While a reload is late, HAProxy may still be reading
  * FOLDER/config, so the caller must write no other structure.
  */
+#include "agent/ingress/haproxy/cuts.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 
 /* A structure has 32 hexadecimal digits. */
@@ -35,9 +36,10 @@ struct reload_result {
 	size_t n_old; /* HAProxy had so many old processes before. */
 };
 
-/* Makes a running HAProxy reload with the files in the folder `fresh`, which have `structure`. Takes up to some seconds. */
-struct reload_result master_reload(
-	const struct haproxy_settings *settings, const char *fresh, const char *structure);
+/* Makes a running HAProxy reload with the files in the folder `fresh`, which have `structure`. Takes up to some seconds.
+ * At the limit of old processes it first calls cuts_make_room(), unless `hung` is NULL. */
+struct reload_result master_reload(const struct haproxy_settings *settings, const char *fresh,
+	const char *structure, struct cuts_hung *hung);
 
 /* A reload whose result master_reload() did not see, in this vipd or in an earlier one. */
 struct late_reload {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/haproxy/reloads.h"
 
+#include <stdio.h>
+
+#include "agent/base/array.h"
 #include "agent/base/util.h"
 
 void reloads_done(struct reloads *r)
@@ -29,14 +32,14 @@ static size_t count_caused(const struct reloads *r, const char *owner)
 	return n;
 }
 
-bool reloads_allow(struct reloads *r, const char *services, size_t n_old)
+bool reloads_allow(struct reloads *r, const char *services, size_t n_recent)
 {
-	if (n_old >= RELOADS_OLD_MAX)
+	if (n_recent >= RELOADS_OLD_MAX)
 		return false;
 	for (const char *s = services; *s; s += strcspn(s, "\n"), s += *s == '\n') {
 		AUTO_FREE char *owner = owner_of(s);
 
-		if (n_old >= RELOADS_OLD_MANY && count_caused(r, owner) >= RELOADS_BUSY)
+		if (n_recent >= RELOADS_OLD_MANY && count_caused(r, owner) >= RELOADS_BUSY)
 			continue;
 		free(r->causes[r->next]);
 		r->causes[r->next] = STEAL(owner);
@@ -54,4 +57,40 @@ size_t reloads_count_old(const char *processes)
 	while (old && (old = strstr(old + 1, " worker ")))
 		n++;
 	return n;
+}
+
+static int compare_oldest_first(const void *pa, const void *pb)
+{
+	const struct haproxy_process *a = pa, *b = pb;
+
+	return (a->n_reloads < b->n_reloads) - (a->n_reloads > b->n_reloads);
+}
+
+/* HAProxy tells only when a process began: "4711 worker 3 0d01h02m03s 2.6.12". A process is surely aged if a later one began an
+ * hour ago. */
+struct haproxy_process *reloads_find_aged(const char *processes, size_t *ret_n)
+{
+	AUTO_FREE char *copy = xstrdup(processes);
+	struct haproxy_process *list = NULL, w;
+	unsigned int days, hours;
+	size_t n = 0;
+
+	for (char *rest = copy, *line; (line = strsep(&rest, "\n"));)
+		/* NOLINTNEXTLINE(cert-err34-c): nine digits cannot overflow */
+		if (sscanf(line, "%9ld worker %9ld %9ud%2uh", &w.pid, &w.n_reloads, &days,
+			    &hours) == 4 &&
+			(days || hours))
+			*ARRAY_ADD(list, n) = w;
+	if (n)
+		qsort(list, n, sizeof(*list), compare_oldest_first);
+	*ret_n = n ? n - 1 : 0;
+	return list;
+}
+
+size_t reloads_count_recent(const char *processes)
+{
+	size_t n_old = reloads_count_old(processes), n_aged;
+
+	free(reloads_find_aged(processes, &n_aged));
+	return n_old > n_aged ? n_old - n_aged : 0;
 }
