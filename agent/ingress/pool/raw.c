@@ -61,6 +61,33 @@ const char *raw_needs_client(const struct pool_haproxy *h, const struct pool_fro
 	return word;
 }
 
+/* The name may follow its pool's. One with a format, quotes or a variable may be any. */
+bool raw_may_choose(const struct pool_frontend *f, const char *backend)
+{
+	char keyword[16], name[512];
+
+	for (size_t i = 0; i < f->n_lines; i++)
+		if (sscanf(f->lines[i], "%15s %511s", keyword, name) == 2 &&
+			find_word(keyword, of_frontends) &&
+			(strcmp(name, backend) == 0 || strpbrk(name, "%'\"$") ||
+				str_equal(
+					strchr(name, '.') ? strchr(name, '.') + 1 : NULL, backend)))
+			return true;
+	return false;
+}
+
+bool raw_limits_silence(const char *const *lines, size_t n)
+{
+	char kind[16];
+
+	for (size_t i = 0; i < n; i++)
+		if (sscanf(lines[i], " timeout %15s", kind) == 1 &&
+			(strcmp(kind, "client") == 0 || strcmp(kind, "server") == 0 ||
+				strcmp(kind, "tunnel") == 0))
+			return true;
+	return false;
+}
+
 size_t raw_only_at(const char *line, char ret[static 2][IP_ADDR_STRLEN])
 {
 	int n = sscanf(str_or(line, ""), RAW_ONLY_AT "%45[^ }] %45[^ }]", ret[0], ret[1]);

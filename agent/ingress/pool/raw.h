@@ -19,3 +19,8 @@ size_t raw_only_at(const char *line, char ret[static 2][IP_ADDR_STRLEN]);
  * (haproxy/dispatch.h). These are lines of the HTTP frontend `f` that choose a backend, and lines of its backends that
  * look at the client's connection or at what the frontend has noted. Returns the first such keyword, or NULL. */
 const char *raw_needs_client(const struct pool_haproxy *h, const struct pool_frontend *f);
+
+/* Returns whether a raw line of this frontend may choose the backend of this name. */
+bool raw_may_choose(const struct pool_frontend *f, const char *backend);
+/* Returns whether one of these lines sets `timeout client`, `timeout server` or `timeout tunnel`. */
+bool raw_limits_silence(const char *const *lines, size_t n);
