@@ -192,7 +192,7 @@ DIFFERENCES = {
     "`X-Real-IP`, `Forwarded` and the like",
     # Caddy: removed. vipd: passed on. HAProxy cannot remove such a header. It comes from the client anyway.
     "a header that `Connection` names",
-    # Caddy: mostly sends 100 twice. vipd: sends only the application's 100.
+    # Caddy: mostly sends 100 twice. vipd: sends it once.
     "an upload after 100 Continue",
     # Caddy: the client gets the status. vipd: often a broken connection instead, if HAProxy itself answers. HAProxy 2.6
     # closes without reading the rest. HAProxy 3.4 does not have this fault.

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Pools with the newest HAProxy of Debian. Since 3.3 a frontend must not have the name of a backend."""
+import contextlib
 import os
-import re
 import socket
-import subprocess
 
 import pytest
 import sites as world
+import test_pool_connections as connections
 import test_site_login
 import test_site_sticky
 import test_sites
@@ -21,8 +21,7 @@ pytestmark = [pytest.mark.long, pytest.mark.skipif(not HAPROXY, reason="VIPD_HAP
 @pytest.fixture(autouse=True)
 def newest(monkeypatch):
     monkeypatch.setenv("PATH", os.path.dirname(HAPROXY), prepend=os.pathsep)
-    version = re.search(r"version (\d+)\.(\d+)", subprocess.check_output(["haproxy", "-v"], text=True))
-    assert tuple(map(int, version.groups())) >= (3, 3)
+    assert connections.haproxy_version() >= (3, 3)
 
 
 @pytest.mark.parametrize("mode", ["tcp", "http"])
@@ -71,3 +70,29 @@ def test_a_client_that_sends_nothing_is_dropped():
             silent = socket.create_connection((sites.public.address, 443), 20)
         with silent:
             assert silent.recv(1) == b""
+
+
+@pytest.fixture
+def pool():
+    with connections.running("SITE") as node, contextlib.ExitStack() as sockets:
+        yield connections.Pool(node, sockets)
+
+
+@pytest.mark.parametrize("check", [connections.test_a_quiet_connection_lives_unless_the_operator_limits_it,
+                                   connections.test_an_end_that_is_gone_is_found,
+                                   connections.test_a_half_closed_connection_has_a_limit])
+def test_quiet_connections(pool, check):
+    check(pool)
+
+
+@pytest.mark.parametrize("length", [4, 100_000])
+def test_uploads(pool, length):
+    connections.test_only_a_large_upload_leaves_the_servers_connection_open(pool, length)
+
+
+def test_the_application_can_refuse_before_the_body(pool):
+    client = pool.post("http", 1000)
+    server = pool.accept()
+    assert b"expect: 100-continue" in connections.read_head(server)
+    server.sendall(b"HTTP/1.1 413 X\r\nContent-Length: 0\r\n\r\n")
+    assert b" 413 " in connections.read_head(client)

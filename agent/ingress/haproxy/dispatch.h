@@ -28,6 +28,9 @@ void dispatch_put_scheme(FILE *out, const struct pool *p, const struct pool_fron
 /* Writes the last lines of a frontend, which choose the backend. */
 void dispatch_put_frontend(FILE *out, const struct haproxy_settings *settings, const struct pool *p,
 	const struct pool_frontend *f);
+/* Writes the last rules of an HTTP backend. Some versions of HAProxy cut off a page that comes in one packet with the server's
+ * "100 Continue". These versions then send that answer themselves, and the server is not asked for it. */
+void dispatch_put_continue(FILE *out, const struct pool *p);
 /* Writes the frontend and the backend of a pool's inner hop, if the pool needs one. */
 void dispatch_put_hop(FILE *out, const struct haproxy_settings *settings, const struct pool *p);
 /* Writes a frontend's lines about its log. It logs all requests if a backend of the pool wants an access log. In the
