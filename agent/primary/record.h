@@ -42,7 +42,8 @@ struct primary_database {
 	uint64_t system_id; /* The identifier, as in struct primary_words. */
 };
 
-/* This value of `stored` says that no position can prove any more that the holder has the data. */
+/* This value of `stored` says that no position can prove any more that the holder has the data. `run` has it, too,
+ * unless vipd 0.11.0 has written the record. */
 #define PRIMARY_DIVERGED UINT64_MAX
 
 /* How far the holder of one term has come (sources/services/position.h). Only the holder's own node writes this. */

@@ -368,6 +368,7 @@ static enum primary_data judge_data(const struct primary_watch *w, const struct 
 	const struct primary_progress latest = progress_of(r, &r->progress.server);
 	const struct primary_server *holder = find_holder(r, v, NULL);
 	const struct position *now = &w->last.position;
+	uint64_t reached = position_reached(now);
 
 	if (v->any || v->n == 1)
 		return DATA_PRESUMED;
@@ -376,8 +377,8 @@ static enum primary_data judge_data(const struct primary_watch *w, const struct 
 	if (w->last.answer == ANSWER_PASSES &&
 		primary_standing(r, v, &own->id) == STANDING_LACKS_DATA)
 		return primary_has_data(r, v, own) ? DATA_PRESUMED : DATA_LACKING;
-	if (mine.run && (now->stored || now->applied))
-		return falls_short(&mine, now->stored, now->applied) ? DATA_LACKING : DATA_PRESUMED;
+	if (mine.run && (reached || now->applied))
+		return falls_short(&mine, reached, now->applied) ? DATA_LACKING : DATA_PRESUMED;
 	if (mine.run)
 		return w->data == DATA_PRESUMED && own->closed ? DATA_UNCHECKED : w->data;
 	if (w->data != DATA_LACKING) {
@@ -538,7 +539,7 @@ static bool mark_diverged(struct primary_record *r)
 
 	if (p.stored == PRIMARY_DIVERGED)
 		return false;
-	p.stored = PRIMARY_DIVERGED;
+	p.stored = p.run = PRIMARY_DIVERGED;
 	primary_record_set_progress(r, p);
 	return true;
 }
@@ -555,7 +556,10 @@ static bool note_progress(struct primary_watch *w, struct primary_record *r,
 	struct primary_progress p = {own->id, .run = w->last.run, .stored = now->stored,
 		.applied = now->applied, .earlier = old.earlier <= now->applied ? old.earlier : 0};
 	bool is_same_run = old.term && p.run == old.run;
+	uint64_t reached = position_reached(now);
 
+	if (reached >= old.stored)
+		p.stored = MAX(p.stored, old.stored);
 	/* The view may be older than the attempt, and then nobody has judged this run yet. */
 	if (v->any || !(p.stored || p.applied) || p.run != own->start.run || !own->passes)
 		return false;
@@ -565,7 +569,7 @@ static bool note_progress(struct primary_watch *w, struct primary_record *r,
 		/* Within one run, only a machine that was restored with its memory goes back. But an attempt may be older
 		 * than the record, if another node has checked the server before. */
 		if (is_same_run && v->n > 1)
-			return p.stored && p.stored < w->stored_before && mark_diverged(r);
+			return reached && reached < w->stored_before && mark_diverged(r);
 		if (!v->waited) /* The news of another server may still come. */
 			return false;
 	} else if (is_same_run && p.applied >= old.applied) {
@@ -592,6 +596,21 @@ bool primary_note_last(
 }
 
 /*
+ * Returns whether the record says wrongly that `own` has gone back within its present run. vipd 0.11.0 wrote that when
+ * the LSN of a Percona Server gained a digit. After a restart, nothing tells this from a real loss.
+ */
+static bool is_false_divergence(const struct primary_progress *p, const struct primary_server *own,
+	const struct position *now)
+{
+	uint64_t turn = 1;
+
+	while (turn <= now->flushed / 10)
+		turn *= 10;
+	return p->stored == PRIMARY_DIVERGED && p->run == own->start.run && now->flushed &&
+	       own->start.stored < turn && now->applied >= p->applied;
+}
+
+/*
  * Writes the bar of a holder that lacks data, so that it lasts if the standbys stop. When the data is back, the server has
  * missed no write, and takes the name again unless another has a claim.
  */
@@ -599,10 +618,15 @@ static bool bar_or_readmit(const struct primary_watch *w, struct primary_record 
 	const struct primary_view *v, const struct primary_server *own, uint64_t wall)
 {
 	const struct position *now = &w->last.position;
-	const struct primary_progress known = known_progress(r, v, &own->id);
+	struct primary_progress known = known_progress(r, v, &own->id);
 
 	if (own->start.run && own->start.run != w->last.run)
 		return false; /* The view is older than the attempt. */
+	if (is_false_divergence(&known, own, now)) {
+		known.stored = now->stored;
+		primary_record_set_progress(r, known);
+		return true;
+	}
 	if (primary_record_standing(r, &own->id) == STANDING_HOLDS) {
 		if (known.stored > progress_of(r, &own->id).stored)
 			primary_record_set_progress(r, known);
@@ -611,7 +635,7 @@ static bool bar_or_readmit(const struct primary_watch *w, struct primary_record 
 	}
 	/* Writes of its own have made up the difference, so after a restart the server would look complete. */
 	if (own->system_id == recorded_id(r) && started_short(r, v, own) &&
-		!falls_short(&known, now->stored, now->applied))
+		!falls_short(&known, position_reached(now), now->applied))
 		return mark_diverged(r);
 	if (!primary_has_data(r, v, own) || !works(v, own) || v->cut_off)
 		return false;

@@ -18,7 +18,8 @@ bool container_port_equal(const struct container_port *a, const struct container
 /* The data with which a database server has started. All fields are zero if its check does not tell that. */
 struct primary_start {
 	uint64_t run; /* An id that changes with each start of the server. */
-	/* The server's position (sources/services/position.h) when it first passed in that run. */
+	/* The server's position (sources/services/position.h) when it first passed in that run. `stored` is that of
+	 * position_reached(). */
 	uint64_t stored, applied;
 };
 

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The names of a database lead to no server that lacks its data: a restored or empty primary, or a stuck standby."""
 import itertools
+import pathlib
 import re
 import shutil
 import signal
+import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -72,19 +74,52 @@ class MySQLWithoutGtids(MySQLServers):
                        "source_user = 'copier', source_auto_position = 0, source_ssl = 1; start replica")
 
 
+class PerconaServers(MySQLWithoutGtids):
+    """A MySQL whose checks see the two LSNs of Percona Server. They are 5 MB apart, and about to gain a digit."""
+    TURN = 10 ** 9
+
+    def create_users(self, node):
+        super().create_users(node)
+        status = "performance_schema.global_status"
+        flushed = "variable_name = 'Innodb_redo_log_flushed_to_disk_lsn'"
+        shift = self.TURN - 1_000_000 - int(self.sql(node, f"select variable_value from {status} where {flushed}"))
+        self.sql(node, f"""create view d.status as select * from {status} where variable_name not like '%lsn'
+            union select 'Innodb_lsn_flushed', concat(variable_value + {shift}) from {status} where {flushed}
+            union select variable_name, concat(variable_value + {shift} - 5000000) from {status}
+                where variable_name = 'Innodb_redo_log_checkpoint_lsn'; grant select on d.status to vipd""")
+
+    def flushed(self, host):
+        return int(self.sql(host, "select variable_value from d.status where variable_name = 'Innodb_lsn_flushed'"))
+
+    @staticmethod
+    def wrap(provider, vipd):
+        """Returns a program that runs this vipd with a client that asks the view."""
+        folder = pathlib.Path(tempfile.mkdtemp(dir=provider.dir))
+        (folder / "mariadb").write_text(
+            '#!/bin/bash\nfrom=performance_schema.global_status\n'
+            'exec /usr/bin/mariadb "${@//$from/d.status}" < <(exec sed -u "s/$from/d.status/g")\n')
+        (folder / "vipd").write_text(
+            f"""#!/bin/sh\nexec unshare -m sh -c 'mount --bind "$0" /usr/local/sbin && exec "$@"' """
+            f'{folder} {vipd} "$@"\n')
+        for file in folder.iterdir():
+            file.chmod(0o755)
+        return folder / "vipd"
+
+
 POSTGRES = pytest.param(PostgresServers, marks=needs(Postgres), id="postgres")
 MARIADB = pytest.param(MariaDBServers, marks=needs(MariaDB), id="mariadb")
 MYSQL = pytest.param(MySQLServers, marks=needs(MySQL), id="mysql")
 NO_GTIDS = pytest.param(MySQLWithoutGtids, marks=needs(MySQL), id="mysql-without-gtids")
+needs_last_release = pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
 
 
 class Team:
     """A client, a primary and its standby, with the guide's two names."""
 
-    def __init__(self, provider, kind, clients_vipd=VIPD):
+    def __init__(self, provider, kind, clients_vipd=VIPD, servers_vipd=VIPD):
         self.provider, self.db, self.keys = provider, kind(), itertools.count()
         self.client = provider.add(program=clients_vipd)
-        self.standby, self.primary = provider.add(), provider.add()
+        self.standby, self.primary = (provider.add(program=servers_vipd) for _ in range(2))
         self.db.start(self.primary)
         self.db.start(self.standby, self.primary)
         for host in self.primary, self.standby:
@@ -131,6 +166,18 @@ class Team:
         aside.rename(other)
         time.sleep(1)  # MariaDB and MySQL tell their start in whole seconds.
         self.db.resume(self.primary, *options)
+
+    def replace_vipd(self, host, program):
+        host.stop_vipd()
+        host.program = program
+        host.start()
+
+    def expect_steady(self, seconds):
+        name, end = self.db.section_name, time.monotonic() + seconds
+        while time.monotonic() < end:
+            used = self.client.used(f"{name}."), self.client.used(f"{name}-read.")
+            assert used == ({self.primary.address}, {self.standby.address}), self.status()
+            time.sleep(0.1)
 
     def expect_no_reads(self, host, seconds):
         end = time.monotonic() + seconds
@@ -213,6 +260,55 @@ def test_a_binary_log_that_was_reset_just_before_a_restart_bars_nobody(provider)
     team.wait_writes()
     team.db.resume(team.primary)
     team.wait_writes(team.primary)
+
+
+def gain_digit(team):
+    assert team.db.flushed(team.primary) < team.db.TURN
+    while team.db.flushed(team.primary) < team.db.TURN:
+        team.write()
+
+
+@needs(MySQL)
+def test_a_new_digit_bars_no_percona_server(provider):
+    team = Team(provider, PerconaServers, servers_vipd=PerconaServers.wrap(provider, VIPD))
+    team.pass_minute()
+    assert int(team.progress()[0].split()[7]) <= team.db.flushed(team.primary) - 5_000_000, "it is the checkpoint"
+    gain_digit(team)
+    team.expect_steady(4)
+
+
+@needs(MySQL)
+@needs_last_release
+def test_a_flushed_lsn_from_the_last_release_bars_only_older_data(provider):
+    """The other two nodes stay with that release."""
+    team = Team(provider, PerconaServers, LAST_VIPD, PerconaServers.wrap(provider, LAST_VIPD))
+    team.back_up()
+    team.write()
+    team.pass_minute()
+    team.replace_vipd(team.primary, PerconaServers.wrap(provider, VIPD))
+    team.expect_steady(3)
+    team.pass_minute()
+    team.db.crash(team.primary)
+    team.wait_writes()
+    team.db.resume(team.primary)
+    team.wait_writes(team.primary)
+    assert team.name()["term"] == 1, "it was never barred"
+    team.db.crash(team.primary)
+    team.swap_data()
+    team.wait_barred()
+
+
+@needs(MySQL)
+@needs_last_release
+def test_the_upgrade_ends_a_bar_for_a_new_digit(provider):
+    team = Team(provider, PerconaServers, LAST_VIPD, PerconaServers.wrap(provider, LAST_VIPD))
+    team.pass_minute()
+    gain_digit(team)
+    team.wait_barred()
+    team.replace_vipd(team.primary, PerconaServers.wrap(provider, VIPD))
+    team.wait_writes(team.primary)
+    team.wait_reads(team.standby)
+    team.expect_steady(3)
 
 
 @pytest.mark.parametrize("kind", [POSTGRES, MARIADB, MYSQL])
@@ -393,23 +489,19 @@ def test_only_writes_change_the_record_and_only_once_a_minute(provider, kind):
 
 
 @needs(MariaDB)
-@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@needs_last_release
 def test_a_node_of_the_last_release_obeys_the_bar_and_keeps_the_record(provider):
-    def restart_client(program):
-        team.client.stop_vipd()
-        team.client.program = program
-        team.client.start()
     team = Team(provider, MariaDBServers, LAST_VIPD)
     team.back_up()
     team.write()
     team.pass_minute()
     for program in VIPD, LAST_VIPD:  # Each reads what the other has stored.
-        restart_client(program)
+        team.replace_vipd(team.client, program)
         team.wait_writes(team.primary)
     team.db.crash(team.primary)
     team.swap_data()
     team.wait_barred()
-    team.client.vipctl("primary", "mariadb", team.primary.address)  # That node writes a record without a position.
+    team.client.vipctl("primary", "mariadb", team.primary.address)
     team.wait_writes(team.primary)
     wait_until(lambda: team.progress() == team.progress(team.primary) and team.progress()[0].split()[3] == b"2",
                "the old node stores the position of the new term")

@@ -39,6 +39,9 @@ static void test_replies(void **state)
 		{"gtids_executed: " UUID ":1-5, " DIGITS ":1 *** Auto_Position: 1", true, {0, 6}},
 		{"gtids_executed: " UUID ":1-5 Seconds_Behind_Source: 130 Auto_Position: 0", true,
 			{0, 0, 130}},
+		{"innodb_position: 99 innodb_flushed: 100 gtids_executed: ", false,
+			{99, .flushed = 100}},
+		{"innodb_position: 99\ninnodb_flushed: NULL\n", false, {99}},
 		{"innodb_position: 4\ngtids_executed: \n*** 1. row Seconds_Behind_Source: NULL",
 			true, {4}},
 	};
@@ -47,7 +50,7 @@ static void test_replies(void **state)
 		const struct position p = position_read(cases[i].reply, cases[i].is_standby);
 
 		if (p.stored != cases[i].wanted.stored || p.applied != cases[i].wanted.applied ||
-			p.delay != cases[i].wanted.delay ||
+			p.delay != cases[i].wanted.delay || p.flushed != cases[i].wanted.flushed ||
 			p.is_log_copied != cases[i].wanted.is_log_copied)
 			fail_msg("%s", cases[i].reply);
 	}

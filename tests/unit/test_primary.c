@@ -146,9 +146,11 @@ static int teardown(void **state)
 /* Does for a server that tells a position what checks.c does. */
 static void take_start(struct primary_server *s, struct primary_attempt *a)
 {
-	a->run = a->position.stored ? a->socket : 0;
+	uint64_t reached = position_reached(&a->position);
+
+	a->run = reached ? a->socket : 0;
 	if (s->passes && s->start.run != a->run)
-		s->start = (struct primary_start){a->run, a->position.stored, a->position.applied};
+		s->start = (struct primary_start){a->run, reached, a->position.applied};
 }
 
 /* Runs each server's check once, and applies the rules. `answers` has a character for each server: 'p' passes, 'P'
@@ -730,6 +732,97 @@ static void test_the_record_changes_once_a_minute_and_only_after_writes(void **s
 	assert_int_equal(g->record.progress.serial, before + 11);
 }
 
+/* Gives server 0 the position of a Percona Server. serve_data() stands for vipd 0.11.0, which records the flushed LSN. */
+static void set_percona(struct group *g, uint64_t checkpoint, uint64_t flushed, uint64_t applied)
+{
+	g->attempts[0].position = (struct position){checkpoint, applied, .flushed = flushed};
+}
+
+static void test_a_recorded_flushed_lsn_is_not_compared_with_a_checkpoint(void **state)
+{
+	struct group *g = serve_data(state);
+
+	set_percona(g, 250, 300, 300);
+	repeat(g, "ps.", 2);
+	expect(g, "ps.", PRIMARY_SERVED, "1xx");
+	g->view.waited = false;
+	run(g, "-s.");
+	assert_int_equal(g->watches[0].data, DATA_PRESUMED);
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+	assert_int_equal(g->record.progress.run, g->servers[0].start.run);
+	set_percona(g, 250, 260, 300);
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_power_cut_may_take_back_the_flushed_lsn(void **state)
+{
+	struct group *g = serve_data(state);
+
+	g->wall += PRIMARY_PROGRESS_EVERY;
+	set_percona(g, 400, 500, 300);
+	run(g, "ps.");
+	run(g, ".s.");
+	set_percona(g, 400, 400, 300);
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+	set_percona(g, 399, 399, 300);
+	expect(g, "Ps.", PRIMARY_BARRED, "xxx");
+}
+
+/* Bars server 0 as vipd 0.11.0 does after a step back within a run. That run has started at 100. */
+static struct group *diverge_as_0_11(void **state)
+{
+	struct group *g = serve_data(state);
+
+	g->record.progress.stored = PRIMARY_DIVERGED;
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+	return g;
+}
+
+static void test_a_bar_for_a_new_digit_ends(void **state)
+{
+	struct group *g = diverge_as_0_11(state);
+	const struct position unexplained[] = {
+		{990, 300, .flushed = 999}, {990, 299, .flushed = 1000}, {1000, 300}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(unexplained); i++) {
+		g->attempts[0].position = unexplained[i];
+		run(g, "ps.");
+		expect(g, "ps.", PRIMARY_BARRED, "xxx");
+	}
+	set_percona(g, 990, 1000, 300);
+	run(g, "ps.");
+	expect(g, "ps.", PRIMARY_SERVED, "1xx");
+	/* A real step back in the same run looks alike, but its bar lasts. */
+	repeat(g, "ps.", 2);
+	set_percona(g, 900, 900, 300);
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+	set_percona(g, 990, 1000, 300);
+	repeat(g, "ps.", 2);
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_bar_for_a_new_digit_lasts_after_a_restart(void **state)
+{
+	struct group *g = diverge_as_0_11(state);
+
+	set_percona(g, 500, 500, 300);
+	run(g, "Ps.");
+	set_percona(g, 990, 1000, 300);
+	run(g, "ps.");
+	expect(g, "ps.", PRIMARY_BARRED, "xxx");
+}
+
+static void test_a_bar_for_a_new_digit_lasts_after_a_promotion(void **state)
+{
+	struct group *g = diverge_as_0_11(state);
+
+	expect(g, "pp.", PRIMARY_DOUBLED, "x1x");
+	set_percona(g, 990, 1000, 300);
+	run(g, "p..");
+	expect(g, "p..", PRIMARY_BARRED, "x0x");
+}
+
 static bool is_behind(struct group *g, uint64_t applied, uint64_t delay)
 {
 	g->attempts[1].position = (struct position){.applied = applied, .delay = delay};
@@ -946,6 +1039,11 @@ int main(void)
 		TEST(test_the_position_of_a_rival_bars_nobody),
 		TEST(test_a_rebuilt_host_that_began_alone_does_not_lower_the_position),
 		TEST(test_the_record_changes_once_a_minute_and_only_after_writes),
+		TEST(test_a_recorded_flushed_lsn_is_not_compared_with_a_checkpoint),
+		TEST(test_a_power_cut_may_take_back_the_flushed_lsn),
+		TEST(test_a_bar_for_a_new_digit_ends),
+		TEST(test_a_bar_for_a_new_digit_lasts_after_a_restart),
+		TEST(test_a_bar_for_a_new_digit_lasts_after_a_promotion),
 		TEST(test_a_standby_needs_what_the_holder_had_a_minute_ago),
 		TEST(test_a_holder_shows_its_data_in_any_role),
 		TEST(test_a_stopped_holder_is_an_ordinary_standby_after_a_switchover),

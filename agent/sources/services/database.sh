@@ -604,9 +604,11 @@ check_member() {
 
 check_mysql() {
 	# /*M! is only for MariaDB, whose connections can have names, and /*!80022 only for MySQL. Both times are those of the
-	# statement's start, so their difference is exact.
+	# statement's start, so their difference is exact. The values are texts, so each max() must see only one.
 	ask_mysql "select unix_timestamp() - max(if(variable_name = 'Uptime', variable_value, null)) as started,
-		max(if(variable_name = 'Uptime', null, variable_value)) as innodb_position
+		max(if(variable_name = /*M! 'Innodb_lsn_flushed' */ /*!80022 'Innodb_redo_log_checkpoint_lsn' */,
+			variable_value, null)) as innodb_position
+		/*!80022 , max(if(variable_name = 'Innodb_lsn_flushed', variable_value, null)) as innodb_flushed */
 		/*M! , @@gtid_binlog_pos as gtids_written, @@gtid_slave_pos as gtids_replicated */
 		/*!80022 , @@global.gtid_executed as gtids_executed */
 		from /*M! information_schema.global_status */ /*!80022 performance_schema.global_status */

@@ -85,6 +85,7 @@ struct position position_read(const char *reply, bool is_standby)
 		return (struct position){
 			.stored = wal, .applied = wal ?: patroni, .is_log_copied = wal};
 	return (struct position){.stored = number_of(reply, "innodb_position: "),
+		.flushed = number_of(reply, "innodb_flushed: "),
 		.applied = read_gtids(reply, is_standby),
 		.delay = number_of(reply, "Seconds_Behind_Master: ")
 				 ?: number_of(reply, "Seconds_Behind_Source: ")};

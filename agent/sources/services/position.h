@@ -15,7 +15,16 @@ struct position {
 	uint64_t delay; /* By how many seconds a standby says that it lags. */
 	/* A standby copies its primary's log byte by byte, and only what the primary has on its disk. */
 	bool is_log_copied;
+	/* Percona Server's flushed LSN, which is ahead of `stored`. A power cut can take it back, so it is never recorded. */
+	uint64_t flushed;
 };
+
+/* Returns the number to compare with a recorded `stored`. Records of vipd 0.11.0 have Percona Server's flushed LSN
+ * there, which a healthy server's checkpoint can take long to reach. */
+static inline uint64_t position_reached(const struct position *p)
+{
+	return p->flushed > p->stored ? p->flushed : p->stored;
+}
 
 /* Any text is safe. */
 struct position position_read(const char *reply, bool is_standby);
