@@ -434,7 +434,8 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
 		.elected = attempt_asks_arbiter(o->check),
 		.late = a->late,
 		.run = a->run,
-		.position = a->position};
+		.position = a->position,
+		.at = now_ns()};
 	attempt.socket = instance_id_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
 	own->serial = a->serial;
 	own->is_full = a->full_for >= PRIMARY_FULL_AFTER;

@@ -11,6 +11,8 @@
 #define REIGN_STEP 1000
 /* The highest failover counter that is sent to earlier releases, which parse only nine digits. */
 #define REIGN_MAX 999999000
+/* A jump in the delay that a standby reports counts after this time. A real delay needs as long for its second minute. */
+#define DELAY_LASTS (PRIMARY_PROGRESS_EVERY * NSEC_PER_SEC)
 
 /* NOLINTBEGIN(bugprone-macro-parentheses): `s` is the name that it declares */
 #define EACH_SERVER(s, v) \
@@ -316,18 +318,51 @@ static bool is_standby(const struct primary_watch *w, const struct primary_recor
 	       (!can_say_standby(w, r, own) && w->n_beside >= enough);
 }
 
+/* Returns whether the server shows another database than the name's. Its positions then say nothing. */
+static bool has_other_database(const struct primary_record *r, const struct primary_server *s)
+{
+	return s->system_id && recorded_id(r) && s->system_id != recorded_id(r);
+}
+
+/* Updates `steady_since` and `prompt_at` with the attempt that follows `last`. */
+static void time_delay(struct primary_watch *w, const struct primary_attempt *a)
+{
+	bool is_prompt = a->position.delay <= PRIMARY_PROGRESS_EVERY;
+	bool has_lasted = w->last.at - w->prompt_at >= DELAY_LASTS;
+
+	if (a->answer != ANSWER_STANDBY)
+		w->steady_since = 0;
+	else if (!w->steady_since || (is_prompt && has_lasted))
+		w->steady_since = w->prompt_at = a->at;
+	else if (is_prompt)
+		w->prompt_at = a->at;
+}
+
+/*
+ * A replica reports the age of the transaction that it applies. That is minutes for a moment after an idle time, a long
+ * transaction, or a step of a clock. So the delay has to last. A replica also reports none until its backlog arrives,
+ * so one that has just connected gets only as much patience as it has been steady.
+ */
+static bool reports_delay(const struct primary_watch *w)
+{
+	if (w->behind)
+		return w->last.position.delay > PRIMARY_PROGRESS_EVERY;
+	return w->last.position.delay > UINT64_C(2) * PRIMARY_PROGRESS_EVERY &&
+	       w->last.at - w->prompt_at >= MIN(DELAY_LASTS, w->prompt_at - w->steady_since);
+}
+
 /*
  * Returns whether a standby lacks what the holder had a minute ago. One that is behind must reach the latest recorded
- * position, so that it does not come and go. Without positions, the standby's own word counts.
+ * position, so that it does not come and go. A position can only speak against a standby: see position.c.
  */
-static bool lags(const struct primary_watch *w, const struct primary_record *r)
+static bool lags(const struct primary_watch *w, const struct primary_record *r,
+	const struct primary_server *own)
 {
 	const struct primary_progress p = progress_of(r, &r->progress.server);
-	const struct position *own = &w->last.position;
+	uint64_t applied = w->last.position.applied;
 
-	if (own->applied && p.applied)
-		return own->applied < (w->behind ? p.applied : p.earlier);
-	return own->delay > (w->behind ? PRIMARY_PROGRESS_EVERY : 2 * PRIMARY_PROGRESS_EVERY);
+	return (applied && applied < (w->behind ? p.applied : p.earlier)) || reports_delay(w) ||
+	       has_other_database(r, own);
 }
 
 /*
@@ -406,6 +441,8 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 	if (!failed || attempt->socket != w->last.socket)
 		w->n_failed = w->n_beside = 0;
 	take_copy(w, r, v, holder, attempt);
+	w->follows &= !has_other_database(r, own);
+	time_delay(w, attempt);
 	w->last = *attempt;
 	w->data = judge_data(w, r, v, own);
 	w->term_before = w->term_after;
@@ -437,7 +474,7 @@ void primary_watch_take(struct primary_watch *w, const struct primary_record *r,
 		w->behind |= w->n_detached >= PRIMARY_FAILURES ||
 			     primary_standing(r, v, &own->id) >= STANDING_LOST;
 	if (attempt->answer == ANSWER_STANDBY || attempt->answer == ANSWER_PASSES)
-		w->behind = attempt->answer == ANSWER_STANDBY && lags(w, r);
+		w->behind = attempt->answer == ANSWER_STANDBY && lags(w, r, own);
 	if (attempt->answer == ANSWER_PASSES)
 		w->passed = *attempt;
 }

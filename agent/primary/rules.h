@@ -10,7 +10,7 @@
  * - The record says which data the name has had, and a server that lacks it gets no connections. A holder that comes back
  *   without it is barred, if another server may have it. It takes the name again when the data is back, unless another
  *   server was promoted. What a standby has copied from it counts, too. A standby that lacks what the holder had
- *   a minute ago is `behind`.
+ *   a minute ago is `behind`. So is one that reports minutes of delay, or has another database.
  * - An operator gives the name with primary_record_give(). That is the way out wherever vipd cannot know.
  *
  * They promise that the name never goes back to a barred server, and that nodes which have heard the same use the same server.
@@ -22,8 +22,12 @@
  *   reached its time limit.
  * - A holder that has lost nothing can be barred: if it gets RESET MASTER and restarts while its
  *   vipd is stopped, if MySQL starts twice within a second, or by what a standby has copied from
- *   another primary. A barred server that writes past the recorded position stays barred even when
- *   the right data is back.
+ *   another primary of the same database. A barred server that writes past the recorded position
+ *   stays barred even when the right data is back.
+ * - A replica of MariaDB with replicate_events_marked_for_skip = FILTER_ON_MASTER gets no reads once
+ *   the primary has written only skipped transactions for minutes.
+ * - If a clock has jumped by minutes since a replica connected, that replica reports a delay whenever
+ *   it is busy. It gets no reads while it is busy for a minute without a break.
  * - While a barred server runs and follows nobody, all reads go to the holder, unless Patroni or
  *   Sentinel is in use.
  * - If the primary stops while a standby lags, no server gets reads until that standby has caught
@@ -169,6 +173,7 @@ struct primary_attempt {
 	bool late;    /* The check was slow: it took ATTEMPT_PROMPT or longer. */
 	uint64_t run; /* The run that the server has told, as in struct primary_start; or 0. */
 	struct position position;
+	nsec_t at; /* When the result came. */
 };
 
 /* What a node remembers about the checks of its own server. When vipd starts, all fields are zero except `behind`,
@@ -198,6 +203,9 @@ struct primary_watch {
 	bool saw_holder; /* This node has seen another server pass as the holder. */
 	/* The server has missed writes of the holder, and has not caught up since. */
 	bool behind;
+	/* Since when the server has been a standby that receives data, without a lasting delay; 0 if it is none. */
+	nsec_t steady_since;
+	nsec_t prompt_at; /* When it has last reported at most a minute of delay, or else `steady_since`. */
 	enum primary_data data;
 	/* At the attempt `last`, the server streamed from the holder of the term `term_after`. */
 	bool follows;

@@ -329,11 +329,20 @@ def test_a_standby_that_is_held_up_gets_no_reads(provider, kind):
     team.wait_reads(team.standby)
 
 
-@needs(MySQL)
-def test_a_replica_without_gtids_is_judged_by_its_own_word(provider):
-    team = Team(provider, MySQLWithoutGtids)
+@pytest.mark.parametrize("kind", [MARIADB, MYSQL, NO_GTIDS])
+def test_a_delay_that_lasts_counts_whatever_the_position(provider, kind):
+    """MariaDB writes in another domain, and MySQL's replica has transactions of its own."""
+    team = Team(provider, kind)
+    if kind is MariaDBServers:
+        team.db.sql(team.primary, "set global gtid_domain_id = 1")
+    else:
+        team.db.sql(team.standby, "create database own; drop database own")
+    team.pass_minute()
     go_on = team.db.hold_up(team.standby)
-    team.db.sql(team.primary, "set timestamp = unix_timestamp() - 200; insert into d.t values ('old')")
+    team.db.sql(team.primary, "set binlog_format = row, timestamp = unix_timestamp() - 200;"
+                              "insert into d.t values ('old')")
+    team.expect_steady(4)  # So far, this may be a long transaction that has just committed.
+    team.pass_minute()
     team.wait_reads(team.primary)
     go_on()
     team.wait_reads(team.standby)

@@ -31,6 +31,8 @@ static void test_replies(void **state)
 		{"gtids_written: 0-12-5 gtids_replicated: *** Using_Gtid: Current_Pos", true,
 			{0, 5}},
 		{"gtids_written: 0-12-5 Seconds_Behind_Master: 3 Using_Gtid: No", true, {0, 0, 3}},
+		{"Seconds_Behind_Master: NULL Seconds_Behind_Master: 130 Seconds_Behind_Master: 2",
+			true, {0, 0, 130}},
 		{"gtids_written: 0-12-5 Using_Gtid: No", false, {0, 5}},
 		{"gtids_written: 10-1-9 gtids_replicated: 0-", true},
 		{"innodb_position: NULL gtids_executed: " UUID ":1-5:7,\n" DIGITS

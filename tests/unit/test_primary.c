@@ -171,6 +171,7 @@ static void run(struct group *g, const char *answers)
 		if (g->servers[i].old || g->servers[i].unwatched)
 			continue;
 		a.socket = answers[i] == '.' ? 0 : a.socket;
+		a.at = g->wall * NSEC_PER_SEC;
 		primary_watch_take(&g->watches[i], &g->record, &g->view, &g->servers[i], &a);
 		primary_step(&g->watches[i], &g->record, &g->view, &g->servers[i], g->wall);
 		g->servers[i].copied = g->watches[i].told;
@@ -834,15 +835,75 @@ static void test_a_standby_needs_what_the_holder_had_a_minute_ago(void **state)
 {
 	struct group *g = serve_data(state);
 
-	assert_false(is_behind(g, 200, 999));
+	assert_false(is_behind(g, 200, 0));
 	assert_true(is_behind(g, 199, 0));
 	assert_true(is_behind(g, 299, 0));
 	assert_false(is_behind(g, 300, 0));
-	/* Without a position, its own word counts. */
-	assert_false(is_behind(g, 0, 120));
-	assert_true(is_behind(g, 0, 121));
-	assert_true(is_behind(g, 0, 61));
-	assert_false(is_behind(g, 0, 60));
+}
+
+/* Returns for how many of `seconds` server 1 is behind, if it has the holder's position and reports `delay`. */
+static int count_behind(struct group *g, int seconds, uint64_t delay)
+{
+	int n = 0;
+
+	while (seconds-- > 0) {
+		g->wall++;
+		n += is_behind(g, 300, delay);
+	}
+	return n;
+}
+
+static void test_no_position_overrules_a_reported_delay(void **state)
+{
+	const uint64_t positions[] = {0, 300, 9000};
+	struct group *g = serve_data(state);
+
+	for (size_t i = 0; i < ARRAY_SIZE(positions); i++) {
+		assert_int_equal(count_behind(g, 100, 0), 0);
+		for (uint64_t delay = 0; delay < 130; delay++, g->wall++)
+			assert_int_equal(is_behind(g, positions[i], delay), delay > 120);
+		assert_true(is_behind(g, positions[i], 61));
+		assert_false(is_behind(g, positions[i], 60));
+	}
+}
+
+static void test_a_jump_of_the_delay_has_to_last(void **state)
+{
+	struct group *g = serve_data(state);
+
+	for (int i = 0; i < 3; i++) {
+		assert_int_equal(count_behind(g, 1, 0), 0);
+		assert_int_equal(count_behind(g, 58, 3600), 0);
+	}
+	assert_int_equal(count_behind(g, 1, 3600), 0);
+	assert_int_equal(count_behind(g, 5, 3600), 5);
+	/* It reconnects between two checks, and reports no delay for a moment. */
+	assert_int_equal(count_behind(g, 1, 0), 0);
+	assert_int_equal(count_behind(g, 5, 3600), 5);
+}
+
+static void test_a_standby_that_returns_with_a_backlog_gets_little_patience(void **state)
+{
+	struct group *g = serve_data(state);
+
+	run(g, "p..");
+	assert_int_equal(count_behind(g, 5, 3600), 5);
+	run(g, "p..");
+	assert_int_equal(count_behind(g, 3, 0), 0);
+	assert_int_equal(count_behind(g, 5, 3600), 4);
+}
+
+static void test_a_standby_of_another_database_is_behind(void **state)
+{
+	struct group *g = *state;
+
+	show(g, "550");
+	serve_data(state);
+	assert_false(is_behind(g, 9000, 0));
+	show(g, "570");
+	assert_true(is_behind(g, 9000, 0));
+	show(g, "500");
+	assert_false(is_behind(g, 9000, 0));
 }
 
 static void test_an_unchecked_restart_waits_for_a_standby(void **state)
@@ -937,6 +998,18 @@ static void test_a_standby_of_another_primary_bars_nobody(void **state)
 
 	copy_log(g, "psP", 500);
 	copy_log(g, "psp", 600);
+	copy_log(g, ".s.", 600);
+	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
+}
+
+static void test_a_standby_of_another_database_bars_nobody(void **state)
+{
+	struct group *g = *state;
+
+	show(g, "570");
+	serve_data(state);
+	copy_log(g, "ps.", 500);
+	copy_log(g, "ps.", 600);
 	copy_log(g, ".s.", 600);
 	expect(g, "Ps.", PRIMARY_SERVED, "1xx");
 }
@@ -1045,6 +1118,10 @@ int main(void)
 		TEST(test_a_bar_for_a_new_digit_lasts_after_a_restart),
 		TEST(test_a_bar_for_a_new_digit_lasts_after_a_promotion),
 		TEST(test_a_standby_needs_what_the_holder_had_a_minute_ago),
+		TEST(test_no_position_overrules_a_reported_delay),
+		TEST(test_a_jump_of_the_delay_has_to_last),
+		TEST(test_a_standby_that_returns_with_a_backlog_gets_little_patience),
+		TEST(test_a_standby_of_another_database_is_behind),
 		TEST(test_a_holder_shows_its_data_in_any_role),
 		TEST(test_a_stopped_holder_is_an_ordinary_standby_after_a_switchover),
 		TEST(test_a_replica_that_fails_its_check_is_measured_too),
@@ -1052,6 +1129,7 @@ int main(void)
 		TEST(test_a_standby_may_copy_more_than_a_run_has_started_with),
 		TEST(test_a_standby_that_is_ahead_since_an_earlier_term_bars_nobody),
 		TEST(test_a_standby_of_another_primary_bars_nobody),
+		TEST(test_a_standby_of_another_database_bars_nobody),
 		TEST(test_a_replica_with_a_log_of_its_own_bars_nobody),
 		TEST(test_an_unchecked_restart_waits_for_a_standby),
 	};

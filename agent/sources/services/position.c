@@ -8,6 +8,10 @@
  *
  * GTIDs cannot serve as `stored`: MariaDB does not sync its binary log by default, and MySQL 8 has none by default.
  * MySQL's flushed LSN can end within a record, which a recovery discards.
+ *
+ * A lower `applied` shows that a standby lacks writes, but an equal or higher one proves nothing. It misses MariaDB's
+ * other domains, and it includes a replica's own transactions, those of other sources, and those from before a RESET
+ * MASTER on the primary. Transactions that a replica filters out count as applied.
  */
 #include "agent/sources/services/position.h"
 
@@ -75,6 +79,16 @@ static uint64_t read_gtids(const char *reply, bool is_standby)
 		       ?: MAX(written, is_standby ? replicated : 0);
 }
 
+/* A replica with several sources has a delay for each. */
+static uint64_t longest_delay(const char *reply, const char *key)
+{
+	uint64_t longest = 0;
+
+	for (const char *at = value_of(reply, key); *at; at = value_of(at, key))
+		longest = MAX(longest, strtoull(at, NULL, 10));
+	return longest;
+}
+
 struct position position_read(const char *reply, bool is_standby)
 {
 	uint64_t wal = number_of(reply, "wal_position:");
@@ -87,6 +101,6 @@ struct position position_read(const char *reply, bool is_standby)
 	return (struct position){.stored = number_of(reply, "innodb_position: "),
 		.flushed = number_of(reply, "innodb_flushed: "),
 		.applied = read_gtids(reply, is_standby),
-		.delay = number_of(reply, "Seconds_Behind_Master: ")
-				 ?: number_of(reply, "Seconds_Behind_Source: ")};
+		.delay = longest_delay(reply, "Seconds_Behind_Master: ")
+				 ?: longest_delay(reply, "Seconds_Behind_Source: ")};
 }
