@@ -283,8 +283,10 @@ def test_a_flushed_lsn_from_the_last_release_bars_only_older_data(provider):
     """The other two nodes stay with that release."""
     team = Team(provider, PerconaServers, LAST_VIPD, PerconaServers.wrap(provider, LAST_VIPD))
     team.back_up()
+    team.db.sql(team.standby, "stop replica; start replica")  # It would connect only after a minute.
     team.write()
     team.pass_minute()
+    team.wait_reads(team.standby)
     team.replace_vipd(team.primary, PerconaServers.wrap(provider, VIPD))
     team.expect_steady(3)
     team.pass_minute()
