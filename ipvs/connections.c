@@ -18,6 +18,10 @@
 /* The size of the buffer for a conntrack dump request, in bytes. A request with a full filter has about 110. */
 #define REQUEST_MAX 256
 
+#define IPVS_TABLE "/proc/thread-self/net/ip_vs_conn"
+/* IPVS keeps an entry in TIME_WAIT for so many seconds. No setting changes that. */
+#define IPVS_TIME_WAIT_S 120U
+
 /* Flags of CTA_FILTER. The kernel has them in net/netfilter/nf_internals.h, and in no public header. */
 enum {
 	FILTER_SOURCE = 1 << 0,
@@ -75,7 +79,7 @@ bool connection_parse_line(const char *line, struct vip_connection *ret)
 
 int connections_read(connection_fn fn, void *userdata)
 {
-	FILE *f = fopen("/proc/thread-self/net/ip_vs_conn", "re");
+	FILE *f = fopen(IPVS_TABLE, "re");
 	struct vip_connection c;
 	char line[512];
 	int r;
@@ -84,6 +88,43 @@ int connections_read(connection_fn fn, void *userdata)
 		return -errno;
 	while (fgets(line, sizeof(line), f))
 		if (!fn(userdata, connection_parse_line(line, &c) ? &c : NULL))
+			break;
+	r = ferror(f) ? -EIO : 0;
+	fclose(f);
+	return r;
+}
+
+bool port_entry_parse_line(const char *line, struct port_entry *ret)
+{
+	char address[2][40], port[2][5], state[16];
+	struct port_entry e = {0};
+	unsigned int expires;
+
+	if (sscanf(line, "TCP %39s %4s %39s %4s %*s %*s %15s %u", address[0], port[0], address[1],
+		    port[1], state, &expires) != 6)
+		return false;
+	/* A reset leads to CLOSE, and frees the port at once. */
+	if (strcmp(state, "CLOSE") == 0 || !parse_end(address[0], port[0], &e.client) ||
+		!parse_end(address[1], port[1], &e.vip))
+		return false;
+	e.is_closed = strcmp(state, "TIME_WAIT") == 0;
+	if (e.is_closed && expires < IPVS_TIME_WAIT_S)
+		e.closed_s = IPVS_TIME_WAIT_S - expires;
+	*ret = e;
+	return true;
+}
+
+int connections_read_ports(port_entry_fn fn, void *userdata)
+{
+	FILE *f = fopen(IPVS_TABLE, "re");
+	struct port_entry e;
+	char line[512];
+	int r;
+
+	if (!f)
+		return -errno;
+	while (fgets(line, sizeof(line), f))
+		if (!fn(userdata, port_entry_parse_line(line, &e) ? &e : NULL))
 			break;
 	r = ferror(f) ? -EIO : 0;
 	fclose(f);

@@ -40,6 +40,18 @@ int connections_read_tracked(const struct vip_connection *like, connection_fn fn
 /* Deletes the UDP entries of one family for which `is_stale` returns true. Returns 0 or a negative errno. */
 int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata);
 
+/* An entry of IPVS' table whose TCP connection is open or in TIME_WAIT, so that its source port may still be taken. */
+struct port_entry {
+	struct tcp_end client, vip;
+	bool is_closed;
+	unsigned int closed_s; /* The connection has been closed for so many seconds. */
+};
+
+/* These work like connection_fn, connections_read() and connection_parse_line(). */
+typedef bool (*port_entry_fn)(void *userdata, const struct port_entry *e);
+int connections_read_ports(port_entry_fn fn, void *userdata);
+bool port_entry_parse_line(const char *line, struct port_entry *ret);
+
 /* These two parse a line of /proc/net/ip_vs_conn, and a message of ctnetlink. They return false if it is not an open
  * TCP connection. */
 bool connection_parse_line(const char *line, struct vip_connection *ret);

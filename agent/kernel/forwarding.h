@@ -15,6 +15,7 @@
 #include "agent/kernel/lingering.h"
 #include "agent/kernel/collisions/protection.h"
 #include "agent/kernel/reconcile.h"
+#include "agent/kernel/source_ports.h"
 #include "agent/readiness/checker.h"
 #include "agent/table/consumer.h"
 
@@ -69,6 +70,7 @@ struct forwarding {
 	struct protection *protection; /* NULL: there is no kernel */
 	struct half_closed *half_closed; /* likewise */
 	struct stale_udp *stale_udp;     /* likewise */
+	struct source_ports *source_ports; /* likewise */
 	struct namespaces *namespaces; /* NULL: the operator wants none */
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
 	struct ipsec ipsec;

@@ -29,6 +29,16 @@ const struct sysctl sysctl_max_tracked = {"net.netfilter.nf_conntrack_max", TRAC
 static const struct sysctl buckets = {"net.netfilter.nf_conntrack_buckets", TRACKED_MIN,
 	.reason = "look-ups in the larger table stay fast"};
 
+/* The kernel's default for tcp_tw_reuse: only connections to loopback reuse ports. */
+#define REUSE_ON_LOOPBACK 2
+
+const struct sysctl sysctl_reuse = {"net.ipv4.tcp_tw_reuse", 1,
+	.reason = "a client has only one range of source ports for all backends of a VIP"};
+static const struct sysctl timestamps = {"net.ipv4.tcp_timestamps", 1};
+
+/* Values of conn_lfactor: the largest table, and the defaults of the host's first network namespace and of the others. */
+enum { LOAD_FACTOR_LARGEST = -8, LOAD_FACTOR_HOST = -4, LOAD_FACTOR_OTHERS = -2 };
+
 /* "/proc/sys/net/ipv4/vs/conntrack"; caller frees. */
 static char *sysctl_path(const struct sysctl *s)
 {
@@ -70,6 +80,18 @@ bool sysctl_tracks_connections(void)
 	return sysctl_read(&(struct sysctl){.name = "net.ipv4.vs.conntrack"}) > 0;
 }
 
+bool sysctl_reuse_is_default(void)
+{
+	return sysctl_read(&sysctl_reuse) == REUSE_ON_LOOPBACK;
+}
+
+const struct sysctl *sysctl_lacking_for_reuse(void)
+{
+	if (sysctl_read(&sysctl_reuse) != sysctl_reuse.value)
+		return &sysctl_reuse;
+	return sysctl_read(&timestamps) == 0 ? &timestamps : NULL;
+}
+
 /* `now`: as sysctl_read() has returned. */
 static bool set_and_log(const struct sysctl *s, int now)
 {
@@ -94,6 +116,8 @@ int sysctls_apply(bool masquerade)
 		if ((masquerade || !s->if_masquerade) && now != s->value)
 			n_failed += !set_and_log(s, now);
 	}
+	if (sysctl_reuse_is_default())
+		n_failed += !set_and_log(&sysctl_reuse, REUSE_ON_LOOPBACK);
 	return n_failed;
 }
 
@@ -109,6 +133,21 @@ void sysctls_size_tracking(void)
 {
 	if (raise_to_value(&sysctl_max_tracked))
 		(void)raise_to_value(&buckets);
+}
+
+void sysctls_size_connections(bool is_busy)
+{
+	const struct sysctl s = {
+		"net.ipv4.vs.conn_lfactor", is_busy ? LOAD_FACTOR_LARGEST : LOAD_FACTOR_HOST};
+	AUTO_FREE char *path = sysctl_path(&s), *text = file_content(path);
+	long now = text ? strtol(text, NULL, 10) : 0;
+	int r;
+
+	if (is_busy ? now != LOAD_FACTOR_HOST && now != LOAD_FACTOR_OTHERS
+		    : now != LOAD_FACTOR_LARGEST)
+		return;
+	r = sysctl_write(&s);
+	log_debug("sysctl %s: %d, was %ld: %s", s.name, s.value, now, strerror(-r));
 }
 
 uint32_t idle_timeout_seconds(nsec_t timeout)

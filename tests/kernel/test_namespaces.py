@@ -152,6 +152,7 @@ def test_a_container_reaches_a_vip_from_file_to_file(cluster, containers):
     assert f"src {c.address}" in c.run("ip route get 1.2.3.4")
     assert "fd01:d::1" in c.run("ip -6 route show table local dev vipd0")
     assert c.run("cat /proc/sys/net/ipv4/vs/expire_nodest_conn").strip() == "1"
+    assert c.run("cat /proc/sys/net/ipv4/tcp_tw_reuse").strip() == "1"
     assert "8100 120 300" in c.run("ipvsadm -L --timeout"), "idle connections live, the other time-outs are kept"
     # A change follows.
     cluster.deploy("/more", {"VIP_0": "1.2.3.5:80"})

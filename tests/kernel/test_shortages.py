@@ -147,10 +147,9 @@ def test_source_ports_run_out(db):
             for _ in range(41):
                 clients.enter_context(socket.create_connection(tuple(VIP.split(":")), 10))
         assert failure.value.errno == errno.EADDRNOTAVAIL
-        wait_named(db.public, "ports-short", f"running out of ports for new connections to {VIP}")
+        wait_named(db.public, "ports-short", f"running out of ports for new connections to {VIP}: too many")
         assert [f["id"] for f in db.public.vipctl("doctor")["findings"] if f["check"] == "ports"] == ["ports-short"]
-    db.public.run("sysctl -qw net.ipv4.tcp_tw_reuse=1")
-    wait_until(lambda: "ports-short" not in ids(listed(db.public)), "its fix has ended the problem", 20)
+    wait_until(lambda: "ports-short" not in ids(listed(db.public)), "closed connections take no ports", 20)
 
 
 @pytest.mark.parametrize("server", ["127.0.0.61", "127.0.0.62"], ids=["same address", "another address"])

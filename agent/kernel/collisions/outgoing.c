@@ -8,17 +8,13 @@
 
 #include "agent/base/array.h"
 #include "agent/base/sockaddr.h"
+#include "agent/kernel/source_ports.h"
 #include "agent/kernel/sysctl.h"
 #include "agent/readiness/ports/diag.h"
 #include "agent/readiness/ports/handshake.h"
 
 /* The socket states that sock_diag is asked for. It reports a connected UDP socket as TCP_ESTABLISHED. */
 #define STATES (~(1U << TCP_LISTEN | 1U << TCP_CLOSE | 1U << TCP_SYN_RECV))
-/*
- * Source ports count as running out when the connections to one peer use this share of them. It is below 100, because a
- * single burst of connections can take the rest.
- */
-#define NEARLY_ALL_PERCENT 80
 /*
  * Each PORTION_SOCKETS sockets of the host add PORTION_PAUSE to the pause between two listings of its sockets. Listing
  * that many takes about 50 ms, so the listings use about 0.3 % of a core.
@@ -30,7 +26,7 @@ struct reader {
 	struct outgoing *out;
 	const struct node *node;
 	uint8_t protocol;
-	bool reuses; /* tcp_tw_reuse is on, so a port in TIME_WAIT counts as free. */
+	bool reuses; /* The kernel reuses ports in TIME_WAIT, so they count as free. */
 	size_t n_takers;
 	struct service_key *takers; /* The peer of each TCP socket that occupies a source port. */
 };
@@ -74,7 +70,7 @@ static struct port_use find_port_use(struct service_key *peers, size_t n)
 
 	if (!range || sscanf(range, "%zu %zu", &low, &high) != 2)
 		return most;
-	nearly_all = (high - low + 1) * NEARLY_ALL_PERCENT / 100;
+	nearly_all = (high - low + 1) * SOURCE_PORTS_SHORT_PERCENT / 100;
 	if (!peers || n < nearly_all)
 		return most;
 	qsort(peers, n, sizeof(*peers), array_cmp_service);
@@ -88,8 +84,7 @@ static struct port_use find_port_use(struct service_key *peers, size_t n)
 
 int outgoing_read(struct outgoing *o, const struct node *node)
 {
-	struct reader of_tcp = {o, node, IPPROTO_TCP,
-		.reuses = sysctl_read(&(struct sysctl){.name = "net.ipv4.tcp_tw_reuse"}) == 1};
+	struct reader of_tcp = {o, node, IPPROTO_TCP, .reuses = !sysctl_lacking_for_reuse()};
 	int tcp, udp;
 
 	*o = (struct outgoing){0};

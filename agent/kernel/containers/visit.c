@@ -147,6 +147,8 @@ static void set_sysctls(void)
 		if (!sysctls[i].if_masquerade)
 			set_sysctl(&sysctls[i]);
 	set_sysctl(&no_rates);
+	if (sysctl_reuse_is_default())
+		(void)sysctl_write(&sysctl_reuse);
 }
 
 struct entry {

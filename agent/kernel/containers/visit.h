@@ -34,7 +34,7 @@ struct visit {
 	const char *device;
 	struct tickler *tickler; /* resets the connections that the visit ends; may be NULL */
 	uint64_t seed;
-	bool sysctls;        /* whether net.ipv4.vs settings are set */
+	bool sysctls;        /* whether those of sysctl.h are set */
 	nsec_t idle_timeout; /* of TCP connections in IPVS; 0: left alone */
 	struct visit_memory *memory;
 
