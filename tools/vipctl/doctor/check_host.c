@@ -263,9 +263,15 @@ static const char *vip_at(const struct facts *f, const struct ip_addr *a, unsign
 	return NULL;
 }
 
-/* Where the clients' sockets (local port in the range) lead, sorted; caller frees. */
+static bool reuses_ports(const struct facts *f)
+{
+	return strcmp(str_or(f->texts[FACT_TW_REUSE], ""), "1\n") == 0;
+}
+
+/* Where the clients' sockets (local port in the range) lead, sorted; caller frees. If the kernel `reuses` ports in
+ * TIME_WAIT, they are left out. */
 static struct target *read_targets(
-	const char *tcp, unsigned int low, unsigned int high, size_t *ret_n)
+	const char *tcp, unsigned int low, unsigned int high, bool reuses, size_t *ret_n)
 {
 	struct target *list = NULL;
 	size_t n = 0, allocated = 0;
@@ -279,6 +285,8 @@ static struct target *read_targets(
 			port < low || port > high)
 			continue;
 		t.n_waiting = state == 6; /* TCP_TIME_WAIT */
+		if (reuses && t.n_waiting)
+			continue;
 		if (n == allocated) {
 			allocated = allocated ? 2 * allocated : 1024;
 			list = reallocarray(list, allocated, sizeof(*list));
@@ -327,8 +335,10 @@ static void add_exhausted(
 		t->n, n_ports, where, t->n_waiting);
 	findings_add(out, t->n * 100 >= n_ports * FULL_PERCENT ? SEVERITY_ERROR : SEVERITY_WARNING,
 		evidence,
-		"have the client keep its connections open; until then: sysctl -w "
-		"net.ipv4.tcp_tw_reuse=1",
+		reuses_ports(f) ? "have the client use fewer connections, or widen "
+				  "net.ipv4.ip_local_port_range"
+				: "have the client keep its connections open; until then: sysctl -w "
+				  "net.ipv4.tcp_tw_reuse=1",
 		"this node is running out of ports for new connections to %s", vip ? vip : where);
 }
 
@@ -347,7 +357,7 @@ void check_ports(const struct facts *f, struct findings *out)
 	}
 	for (size_t i = 0; i < 2; i++) {
 		size_t n;
-		struct target *list = read_targets(f->texts[tables[i]], low, high, &n);
+		struct target *list = read_targets(f->texts[tables[i]], low, high, reuses_ports(f), &n);
 		struct target t = fullest(list, n);
 
 		if (t.n * 100 >= (high - low + 1) * NEARLY_PERCENT)

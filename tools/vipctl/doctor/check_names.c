@@ -250,9 +250,30 @@ static void judge_node(const struct facts *f, struct findings *out)
 		"vipd does not answer DNS queries at %s", n->server);
 }
 
+static void judge_hidden_zone(const struct facts *f, struct findings *out)
+{
+	const struct hidden_zone *z = &f->hidden_zone;
+	AUTO_FREE char *evidence = NULL;
+	char server[IP_ADDR_STRLEN];
+
+	if (!*z->name)
+		return;
+	evidence = xasprintf("%s has an SOA record for %s, and it is not vipd's",
+		ip_addr_format(&z->server, server), z->name);
+	findings_add(out, SEVERITY_WARNING, evidence,
+		"on all nodes, set services_zone in vipd.conf to a zone that has no other names, "
+		"and restart vipd",
+		f->name.is_caught
+			? "vipd hides the names that the server %s has in %s: it answers for all "
+			  "of %s"
+			: "the names that the server %s has in %s clash with vipd's zone %s",
+		server, z->name, facts_config(f, "services_zone", "vip.internal"));
+}
+
 void check_dns(const struct facts *f, struct findings *out)
 {
 	check_dcos_names(f, out);
 	judge_node(f, out);
+	judge_hidden_zone(f, out);
 	check_container_names(f, out);
 }

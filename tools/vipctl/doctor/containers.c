@@ -136,7 +136,7 @@ static void find_processes(struct search *s)
 /* ---- the containers' networks and name servers ---- */
 
 /* Returns the bridge of this host whose network has the IPv4 address, or NULL. */
-static const struct bridge *find_bridge(const struct facts *f, uint32_t address)
+static const struct guest_bridge *find_bridge(const struct facts *f, uint32_t address)
 {
 	struct ip_addr a = {.family = AF_INET};
 
@@ -160,7 +160,7 @@ static void read_routes(const struct facts *f, struct container_group *g)
 	for (char *p; rest && (p = strchr(strsep(&rest, "\n"), '\t'));) {
 		uint32_t destination = (uint32_t)strtoul(p, &p, 16);
 		uint32_t gateway = (uint32_t)strtoul(p, NULL, 16);
-		const struct bridge *b = find_bridge(f, gateway ? gateway : destination);
+		const struct guest_bridge *b = find_bridge(f, gateway ? gateway : destination);
 
 		if (!destination && !g->bridge)
 			g->bridge = b;
@@ -170,7 +170,7 @@ static void read_routes(const struct facts *f, struct container_group *g)
 }
 
 /* An older Docker gives a default route also to a container on an internal network, which is to reach no VIP. */
-static bool is_isolated(const struct facts *f, const struct bridge *b)
+static bool is_isolated(const struct facts *f, const struct guest_bridge *b)
 {
 	AUTO_FREE char *rule = xasprintf(" -i %s -j DROP\n", b->name);
 

@@ -13,13 +13,13 @@ enum server_answer {
 	SERVER_SILENT,   /* The server does not answer, or nothing listens on its port. */
 };
 
-struct bridge;
+struct guest_bridge;
 
 /* A group has the containers with the same bridge and the same name servers. */
 struct container_group {
 	size_t n_containers;
 	int pid; /* This process runs in the group's first container. */
-	const struct bridge *bridge;
+	const struct guest_bridge *bridge;
 	/* Why vipd's rules may miss the look-ups of these containers; NULL if they catch them. */
 	const char *not_caught;
 	struct name_servers servers;

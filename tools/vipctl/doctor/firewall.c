@@ -39,7 +39,7 @@ static void find_bridges(struct host_firewall *f, const char *node)
 	if (getifaddrs(&list) < 0)
 		return;
 	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
-		struct bridge b = {0};
+		struct guest_bridge b = {0};
 		struct ip_addr mask;
 
 		if (!i->ifa_addr || i->ifa_addr->sa_family != AF_INET || !i->ifa_netmask ||
@@ -122,7 +122,7 @@ static struct prefix network_of_vips(const struct ip_addr *vip, const char *name
  * firewalld, nftables, ufw or iptables. The caller frees it.
  */
 static char *write_rule(const struct host_firewall *f, const struct fate *fate,
-	const struct bridge *b, const char *vips)
+	const struct guest_bridge *b, const char *vips)
 {
 	AUTO_FREE char *containers = network_text(b->network);
 

@@ -13,7 +13,7 @@ struct host_firewall {
 	/* A bridge is listed if it has a container, and no address by which the cluster knows
 	 * this node. */
 	size_t n_bridges;
-	struct bridge {
+	struct guest_bridge {
 		char name[IF_NAMESIZE];
 		/* network.address is this host's address on the bridge. */
 		struct prefix network;
