@@ -9,7 +9,7 @@ import time
 
 import pytest
 from cluster import ip, wait_until
-from container import ADDRESS, Container
+from container import ADDRESS, GATEWAY, Container
 from namespace import inside
 from paper import Backend, Paper
 from problems import listed, wait_shown
@@ -132,33 +132,35 @@ def test_a_host_that_may_not_reuse_ports_is_named(site, setting, options):
     assert f"sysctl -w {name}=1" in problem["fix"]
 
 
-def test_a_container_that_runs_out_is_named(site):
-    node = site.node
-    node.run("sysctl -w net.ipv4.ip_forward=1")
-    ip([f"route add {ADDRESS} via {node.address}"], site.far.netns)
+@pytest.fixture
+def box(site):
+    site.node.run("sysctl -w net.ipv4.ip_forward=1")
+    ip([f"route add {ADDRESS} via {site.node.address}"], site.far.netns)
     site.start()
-    with Container(node) as box:
-        give_ports(box, 600)
-        ask(box, 300)
-        time.sleep(1.5)  # vipd wants to see older and newer connections
-        assert ask(box, 301)["no port"]
-        [problem] = [p for p in wait_shown(node, {"ports-short"}) if p["id"] == "ports-short"]
+    with Container(site.node) as container:
+        # A new bridge can lose the packets of its first second.
+        with inside(container.netns), pytest.raises(ConnectionRefusedError):
+            socket.create_connection((GATEWAY, 1), 10)
+        yield container
+
+
+def test_a_container_that_runs_out_is_named(site, box):
+    give_ports(box, 600)
+    ask(box, 300)
+    time.sleep(1.5)  # vipd wants to see older and newer connections
+    assert ask(box, 301)["no port"]
+    [problem] = [p for p in wait_shown(site.node, {"ports-short"}) if p["id"] == "ports-short"]
     assert f"the container at {ADDRESS} is running out of ports for new connections to {VIP}" in problem["text"]
     assert "does not reuse" in problem["text"] and f"--sysctl {REUSE}=1" in problem["fix"]
-    said = " ".join(node.vipctl("why", VIP, json=False).stdout.split())
+    said = " ".join(site.node.vipctl("why", VIP, json=False).stdout.split())
     assert problem["text"] in said and problem["fix"] in said
 
 
 @pytest.mark.long
-def test_the_fix_ends_the_problem_of_a_busy_container(site):
-    node = site.node
-    node.run("sysctl -w net.ipv4.ip_forward=1")
-    ip([f"route add {ADDRESS} via {node.address}"], site.far.netns)
-    site.start()
-    with Container(node) as box:
-        give_ports(box, 1200)
-        assert ask(box, 1201, 0.005)["no port"]
-        wait_until(site.shortages, "the shortage is listed")
-        box.run("sysctl", "-w", f"{REUSE}=1")
-        wait_until(lambda: "no port" not in ask(box, 100, 0.01) and not site.shortages(), "it has ended", 120)
-        assert "no port" not in ask(box, 1500, 0.01) and not site.shortages()
+def test_the_fix_ends_the_problem_of_a_busy_container(site, box):
+    give_ports(box, 1200)
+    assert ask(box, 1201, 0.005)["no port"]
+    wait_until(site.shortages, "the shortage is listed")
+    box.run("sysctl", "-w", f"{REUSE}=1")
+    wait_until(lambda: "no port" not in ask(box, 100, 0.01) and not site.shortages(), "it has ended", 120)
+    assert "no port" not in ask(box, 1500, 0.01) and not site.shortages()
