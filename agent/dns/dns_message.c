@@ -34,7 +34,14 @@
 #define SRV_HEAD (2 + NS_RRFIXEDSZ + 6)
 
 #define EDNS_DO 0x8000
+#define EDNS_OPTION_COOKIE 10
 #define EDNS_OPTION_ERROR 15
+/* The bytes of an option's code and length. */
+#define OPTION_HEAD 4
+/* RFC 7873: the bytes of a cookie's client part, and the least and the most with a server's part. */
+#define COOKIE_CLIENT 8
+#define COOKIE_MIN 16
+#define COOKIE_MAX 40
 /* RFC 8914. */
 #define ERROR_NOT_READY 14
 #define ERROR_NOT_AUTHORITATIVE 20
@@ -79,6 +86,8 @@ struct query {
 	size_t n_name; /* with the root's label */
 	uint16_t type, class;
 	size_t list_limit; /* bytes of an answer that lists backends */
+	uint8_t cookie[COOKIE_MAX];
+	size_t n_cookie; /* 0: none */
 };
 
 /* What the question is about. */
@@ -144,6 +153,33 @@ static int parse_question(const ns_msg *msg, struct query *q)
 	return ns_r_noerror;
 }
 
+/* Returns the length of the first cookie among the options of EDNS, or 0 if there is none or it is malformed. */
+static size_t find_cookie(const uint8_t *at, size_t n, uint8_t ret[static COOKIE_MAX])
+{
+	while (n >= OPTION_HEAD) {
+		const size_t size = ns_get16(at + 2);
+
+		if (size > n - OPTION_HEAD)
+			break;
+		if (ns_get16(at) == EDNS_OPTION_COOKIE) {
+			if (size != COOKIE_CLIENT && (size < COOKIE_MIN || size > COOKIE_MAX))
+				break;
+			memcpy(ret, at + OPTION_HEAD, size);
+			return size;
+		}
+		at += OPTION_HEAD + size;
+		n -= OPTION_HEAD + size;
+	}
+	return 0;
+}
+
+bool dns_has_server_cookie(const uint8_t *options, size_t n)
+{
+	uint8_t cookie[COOKIE_MAX];
+
+	return find_cookie(options, n, cookie) > COOKIE_CLIENT;
+}
+
 static int take_opt(struct query *q, const ns_rr *rr)
 {
 	uint32_t ttl = ns_rr_ttl(*rr);
@@ -154,6 +190,7 @@ static int take_opt(struct query *q, const ns_rr *rr)
 	q->payload = ns_rr_class(*rr);
 	q->version = ttl >> 16 & 0xff;
 	q->dnssec_ok = ttl & EDNS_DO;
+	q->n_cookie = find_cookie(ns_rr_rdata(*rr), ns_rr_rdlen(*rr), q->cookie);
 	return ns_r_noerror;
 }
 
@@ -414,6 +451,12 @@ static void put_ns(struct writer *w, const struct query *q, const struct target 
 	end_data(w, length);
 }
 
+static size_t options_size(const struct query *q, uint16_t error)
+{
+	return (q->n_cookie ? OPTION_HEAD + q->n_cookie : 0) +
+	       (error == ERROR_NONE ? 0 : OPTION_HEAD + sizeof(error));
+}
+
 /* EDNS' record, and its count. Room for it was kept. */
 static void put_opt(struct writer *w, const struct query *q, int rcode, uint16_t error)
 {
@@ -422,8 +465,13 @@ static void put_opt(struct writer *w, const struct query *q, int rcode, uint16_t
 	put16(w, DNS_ANSWER_MAX);
 	put16(w, (unsigned int)rcode >> 4 << 8); /* and version 0 */
 	put16(w, q->dnssec_ok ? EDNS_DO : 0);
-	put16(w, error == ERROR_NONE ? 0 : 6);
+	put16(w, (unsigned int)options_size(q, error));
 	ns_put16(ns_get16(w->start + 10) + 1, w->start + 10);
+	if (q->n_cookie) {
+		put16(w, EDNS_OPTION_COOKIE);
+		put16(w, (unsigned int)q->n_cookie);
+		put_bytes(w, q->cookie, q->n_cookie);
+	}
 	if (error == ERROR_NONE)
 		return;
 	put16(w, EDNS_OPTION_ERROR);
@@ -433,7 +481,7 @@ static void put_opt(struct writer *w, const struct query *q, int rcode, uint16_t
 
 static size_t opt_size(const struct query *q, uint16_t error)
 {
-	return !q->edns ? 0 : error == ERROR_NONE ? 11 : 17;
+	return q->edns ? 1 + NS_RRFIXEDSZ + options_size(q, error) : 0;
 }
 
 /* --- answering ------------------------------------------------------------- */
@@ -748,6 +796,17 @@ static bool is_private(const struct ip_addr *a)
 	return prefixes_cover(ranges, ARRAY_SIZE(ranges), a);
 }
 
+/* Turns the query's cookie into that of the answer. A server's part that vipd makes up is all zeros. The real server
+ * treats it like one that has expired, and gives the client a new one. */
+static void choose_cookie(const struct dns_source *source, struct query *q)
+{
+	if (!q->n_cookie || !source->gives_cookies ||
+		!source->gives_cookies(source->userdata, &source->self, q->n_cookie > COOKIE_CLIENT))
+		q->n_cookie = 0;
+	else if (q->n_cookie == COOKIE_CLIENT)
+		q->n_cookie = COOKIE_MIN;
+}
+
 size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t n_query,
 	bool stream, uint8_t *answer, size_t n_answer, struct dns_counts *counts)
 {
@@ -761,6 +820,7 @@ size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t 
 		counts->n_ignored++;
 		return 0;
 	}
+	choose_cookie(source, &q);
 	w.end = answer + answer_limit(&q, stream, n_answer);
 	q.list_limit = stream || source->is_caught || is_private(&source->client)
 			       ? DNS_STREAM_ANSWER_MAX

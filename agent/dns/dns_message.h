@@ -23,6 +23,8 @@
 #define DNS_STREAM_ANSWER_MAX UINT16_MAX
 /* Room for any question, and for EDNS. */
 #define DNS_ANSWER_MIN 288
+/* The same with a cookie. */
+#define DNS_CAUGHT_ANSWER_MIN (DNS_ANSWER_MIN + 44)
 /* Time that an answer may be kept (s), the negative ones too: a name's address hardly ever changes,
  * but a name that is gone should be so for everyone soon. dcos-net has the same. */
 #define DNS_TTL 5U
@@ -76,6 +78,8 @@ struct dns_source {
 	bool (*is_reachable)(void *userdata, const struct ip_addr *address);
 	/* Hears of each name of a VIP that a client asks for, as dns_zone_find() takes it. It may be NULL. */
 	void (*looked_up)(void *userdata, const uint8_t *key, size_t n_key);
+	/* Says whether a query with a cookie (RFC 7873) gets one back, as from `server`; see cookies.h. NULL: none does. */
+	bool (*gives_cookies)(void *userdata, const struct ip_addr *server, bool has_server_part);
 	void *userdata;
 };
 
@@ -86,8 +90,11 @@ struct dns_source {
  * Answers the message `query` of n_query bytes into `answer`, of at most n_answer bytes, and of at
  * most what the client takes if it comes by UDP (`stream` false). Returns the answer's length; 0 if
  * there is to be none: the message is an answer itself, or too short to have a number.
- * `n_answer` is at least DNS_ANSWER_MIN; what does not fit is left out and the answer marked as
- * truncated. It keeps the SRV records that fit: HAProxy uses these, and does not ask again by TCP.
+ * `n_answer` is at least DNS_ANSWER_MIN, or DNS_CAUGHT_ANSWER_MIN with `gives_cookies`. What does not fit is left out and the
+ * answer marked as truncated. It keeps the SRV records that fit: HAProxy uses these, and does not ask again by TCP.
  */
 size_t dns_answer(const struct dns_source *source, const uint8_t *query, size_t n_query,
 	bool stream, uint8_t *answer, size_t n_answer, struct dns_counts *counts);
+
+/* Returns whether the data of an EDNS record has a cookie with a server's part. */
+bool dns_has_server_cookie(const uint8_t *options, size_t n);

@@ -140,6 +140,11 @@ static size_t fuzz_stream(const struct dns_source *source, const uint8_t *data, 
 	return total;
 }
 
+static bool always(void *userdata, const struct ip_addr *server, bool has_server_part)
+{
+	return true;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static struct dns_zone *zone;
@@ -160,6 +165,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	ip_addr_parse(data[0] & 2 ? "fd00::61" : "127.0.0.61", &source.self);
 	fuzz_datagram(&source, data + 1, size - 1,
 		data[0] & 4 ? DNS_ANSWER_MAX : DNS_ANSWER_MIN + (data[0] >> 3));
+	source.gives_cookies = always;
+	fuzz_datagram(&source, data + 1, size - 1, DNS_CAUGHT_ANSWER_MIN + (data[0] >> 3));
 	must(fuzz_stream(&source, data + 1, size - 1, SIZE_MAX, &sum) ==
 		fuzz_stream(&source, data + 1, size - 1, 1U + data[0] % 7U, &sum2));
 	must(sum == sum2);

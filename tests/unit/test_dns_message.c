@@ -483,6 +483,53 @@ static void test_edns(void **state)
 	assert_int_equal(answer(f, false, sizeof(f->answer)), ns_r_formerr);
 }
 
+static bool gives_cookies(void *userdata, const struct ip_addr *server, bool has_server_part)
+{
+	return true;
+}
+
+/* Asks with padding, and then a cookie of n bytes that count up from 1. Returns the options of the answer. */
+static ns_rr ask_with_cookie(struct fixture *f, const char *name, unsigned int n)
+{
+	ns_rr opt;
+
+	make_query(f, name, ns_t_a);
+	add_opt(f, 512, 0);
+	f->n_query -= 2;
+	add16(f, 10 + n);
+	add16(f, 12);
+	add16(f, 2);
+	add16(f, 10);
+	add16(f, 10);
+	add16(f, n);
+	for (unsigned int i = 1; i <= n; i++)
+		f->query[f->n_query++] = (uint8_t)i;
+	answer(f, false, DNS_CAUGHT_ANSWER_MIN);
+	assert_int_equal(ns_parserr(&f->msg, ns_s_ar, 0, &opt), 0);
+	return opt;
+}
+
+static void test_cookies(void **state)
+{
+	struct fixture *f = *state;
+	AUTO_FREE char *full = xasprintf("%s" SUFFIX, long_name);
+	ns_rr opt = ask_with_cookie(f, full, 24);
+
+	assert_int_equal(ns_rr_rdlen(opt), 0);
+	f->source.gives_cookies = gives_cookies;
+	for (unsigned int n = 0; n < 50; n++) {
+		opt = ask_with_cookie(f, full, n);
+		assert_int_equal(ns_rr_rdlen(opt), n == 8 ? 20 : n >= 16 && n <= 40 ? 4 + n : 0);
+		if (ns_rr_rdlen(opt))
+			assert_memory_equal(ns_rr_rdata(opt) + 4, f->query + f->n_query - n, n);
+		assert_int_equal(dns_has_server_cookie(ns_rr_rdata(opt), ns_rr_rdlen(opt)),
+			ns_rr_rdlen(opt) > 0);
+	}
+	/* The longest cookie fits beside the reason for a refusal. */
+	opt = ask_with_cookie(f, LABEL_63 "." LABEL_63 "." LABEL_63 ".example", 40);
+	assert_int_equal(ns_rr_rdlen(opt), 50);
+}
+
 /* What does not fit is left out, and said to be; the question and EDNS always fit. */
 static void test_truncation(void **state)
 {
@@ -643,6 +690,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_nothing_known, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_reachable_only, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_edns, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_cookies, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_truncation, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_malformed, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_not_for_us, setup, teardown),
