@@ -108,6 +108,8 @@ def parse_arguments():
     parser.add_argument("--remembered", type=int, default=0, help="so many flows that IPVS remembers on that node")
     parser.add_argument("--table-bits", type=int, help="with --stock: conn_tab_bits, in place of the package's")
     parser.add_argument("--only", action="append", metavar="WAY", help="measure this way and 'direct'; may be repeated")
+    parser.add_argument("--beside", type=os.path.abspath, metavar="VIPD",
+                        help="only compare this build with another, such as that of tests/lib/build_old")
     parser.add_argument("--profile", choices=LOADS, help="with --stock: list where each way spends more than 'direct'")
     return parser.parse_args()
 
@@ -193,11 +195,11 @@ def start_haproxy(node):
     wait_until(lambda: f"{PROXY} " in node.run("ss -Hltn").stdout, "haproxy listens")
 
 
-def put_behind(node, container):
+def put_behind(node, container, link="ctr0"):
     """Takes a node off the cluster's network, and makes it a container of another."""
     ip(["link del eth0"], container.netns)
-    ip([f"link add ctr0 type veth peer name eth0 netns {container.netns}", "link set ctr0 up",
-        "addr add 172.18.0.1/24 dev ctr0"], node.netns)
+    ip([f"link add {link} type veth peer name eth0 netns {container.netns}", f"link set {link} up",
+        f"addr add 172.18.0.1/24 dev {link}"], node.netns)
     ip(["link set eth0 up", "addr add 172.18.0.2/24 dev eth0", "route add default via 172.18.0.1"], container.netns)
     node.run("sysctl -qw net.ipv4.ip_forward=1")
 
@@ -220,15 +222,21 @@ def publish(node, container, program):
     return VIP, f"1.2.3.5:{PORT}"
 
 
-def prepare(cluster, arguments):
-    """The server, and the ways to it: {name: (the client's node, its target)}."""
-    server, direct, bare, vip, haproxy, vip_host, vip_container, nft_host, nft_container, *more = cluster.nodes
-    protected, kube, docker_host, docker_container, shared_host, shared_container, sticky, uncaught = more
+def start_server(cluster, arguments):
+    """Returns the other nodes."""
+    server, *others = cluster.nodes
     ip([f"addr add {b}/24 dev eth0" for b in BACKENDS + [OTHER]], server.netns)
     server.spawn("server", [arguments.program, "serve", PORT])
     for node in cluster.nodes:
         # A closed loop of short connections uses up the ports of a source otherwise.
         node.run(["sysctl", "-qw", "net.ipv4.tcp_tw_reuse=1"])
+    return others
+
+
+def prepare(cluster, arguments):
+    """The server, and the ways to it: {name: (the client's node, its target)}."""
+    direct, bare, vip, haproxy, vip_host, vip_container, nft_host, nft_container, *more = start_server(cluster, arguments)
+    protected, kube, docker_host, docker_container, shared_host, shared_container, sticky, uncaught = more
     start_ipvs(bare, f"ip route add local {ADDRESS} dev lo src {bare.address} mtu 1500")
     # The further VIPs share a backend, which would protect them all.
     start_vipd(vip, arguments.vips, arguments.remembered, masquerade="no" if arguments.vips > 1 else None)
@@ -347,6 +355,30 @@ def report(cluster, ways, arguments):
         report_watching(ways, rates, arguments)
 
 
+def report_beside(cluster, arguments):
+    """Each build has a plain host, and one with a container whose look-ups are caught."""
+    without, *nodes = start_server(cluster, arguments)
+    builds = []
+    for under in [], ["sh", "-c", 'shift && exec "$0" "$@"', arguments.beside]:
+        plain, host, container, *nodes = nodes
+        put_behind(host, container, "docker0")
+        host.run(["nft", MASQUERADE])
+        for node in plain, host:
+            start_vipd(node, under=under)
+        assert "look-ups-guests" in host.run("nft list chains").stdout
+        builds.append({f"{place}, {way}": (node, target) for way, target in (("VIP", VIP), ("direct", DIRECT))
+                       for place, node in (("plain host", plain), ("host with containers", host), ("container", container))})
+    ours, theirs = builds
+    for load, name in LOADS.items():
+        rates = measure([build[way] for way in ours for build in builds], arguments, load)
+        for way in ours:
+            guest.verdict(f"{name}: {way}, against the other build", median_ratio(rates[ours[way]], rates[theirs[way]]),
+                          0.98 if way.startswith("plain") else 0.97)
+    for name, build in ("this", ours), ("the other", theirs):
+        more = statistics.median(send_look_ups(build["plain host, VIP"][0]) - send_look_ups(without) for _ in range(9))
+        print(f"a foreign look-up takes {more:.1f} us longer with {name} build than without vipd")
+
+
 @functools.cache
 def modules_of_functions():
     return dict(re.findall(r" [tT] (\S+)\t\[(\w+)\]", pathlib.Path("/proc/kallsyms").read_text()))
@@ -378,13 +410,15 @@ def profile(ways, arguments):
 
 def main():
     arguments = parse_arguments()
-    if arguments.stock and "VIPD_DOCKER" not in os.environ:
+    if arguments.stock and not arguments.beside and "VIPD_DOCKER" not in os.environ:
         os.environ["VIPD_DOCKER"] = subprocess.run([guest.REPO / "tests" / "lib" / "get_program", "docker"], text=True,
                                                    stdout=subprocess.PIPE).stdout.strip()
     guest.enter("stock" if arguments.stock else None, timeout=1800, options=["--count-instructions"])
     if os.environ["VIPD_KERNEL"] == "stock":
         load_ipvs(arguments.table_bits)
-    with Cluster(nodes=17) as cluster:
+    with Cluster(nodes=8 if arguments.beside else 17) as cluster:
+        if arguments.beside:
+            return report_beside(cluster, arguments)
         ways = prepare(cluster, arguments)
         print(f"kernel {os.uname().release}; {pathlib.Path('/proc/net/ip_vs').read_text().splitlines()[0]}", flush=True)
         if arguments.profile:
