@@ -194,26 +194,29 @@ static void take_in_dns(void *self, const struct table_change *change)
 	tell_dns_names(d, change->table, change->diff);
 }
 
-/* Tells the ruleset which look-ups to catch, and notes whether it does. */
-static void catch_look_ups(struct daemon *d)
+/* Tells the ruleset which look-ups to catch. Returns NULL, or in a few words why there are none. */
+static const char *want_look_ups(struct daemon *d, struct look_ups *ret)
 {
-	struct ruleset *ruleset = d->forwarding.ruleset;
-	struct look_ups wanted;
-	size_t n;
-	AUTO_FREE struct dns_listener_view *views = dns_listeners(d->dns, &n);
+	const char *why_none = catcher_choose(d->config, ret);
 
-	d->not_caught = catcher_choose(d->config, &wanted);
-	if (!d->not_caught && d->catch_error) {
-		d->not_caught = "vipd cannot read netfilter's queue";
-		wanted.n_zones = 0;
+	if (!why_none && d->catch_error) {
+		why_none = "vipd cannot read netfilter's queue";
+		ret->n_zones = 0;
 	}
-	for (size_t i = 0; i < MIN(n, LOOK_UPS_DIRECT_MAX); i++)
-		if (!views[i].error && views[i].endpoint.port == NS_DEFAULTPORT)
-			wanted.direct[i] = views[i].endpoint.address;
-	if (ruleset)
-		ruleset_set_look_ups(ruleset, &wanted);
-	d->not_caught = d->not_caught ?: ruleset_why_no_look_ups(ruleset);
-	dns_set_caught(d->dns, !d->not_caught);
+	dns_add_needs(d->dns, ret);
+	if (d->forwarding.ruleset)
+		ruleset_set_look_ups(d->forwarding.ruleset, ret);
+	return why_none;
+}
+
+/* The same, and notes whether the ruleset catches them. */
+static void catch_look_ups(void *daemon)
+{
+	struct daemon *d = daemon;
+	struct look_ups wanted;
+
+	d->not_caught = want_look_ups(d, &wanted) ?: ruleset_why_no_look_ups(d->forwarding.ruleset);
+	dns_set_caught(d->dns, &wanted, !d->not_caught);
 }
 
 static void reload_dns(void *self)
@@ -651,7 +654,7 @@ static int open_kernel(struct daemon *d, sd_event *loop)
 	return r;
 }
 
-static int open_dns(struct daemon *d)
+static int open_dns(struct daemon *d, sd_event *loop)
 {
 	const struct config *c = d->config;
 	int r = dns_new(c->services_zone, &d->dns);
@@ -663,7 +666,7 @@ static int open_dns(struct daemon *d)
 	d->missed = missed_new(d);
 	/* A reload can change the other conditions of catcher_choose(). */
 	if (c->dns_catch && c->rules && !c->observe)
-		d->catch_error = dns_catch(d->dns);
+		d->catch_error = dns_catch(d->dns, loop, catch_look_ups, d);
 	if (d->catch_error)
 		log_warning("dns: cannot read netfilter's queue %d: %s; names resolve only by a "
 			    "resolver that asks vipd",
@@ -793,7 +796,7 @@ static int start(struct life *l)
 		fallbacks_open(
 			&d->forwarding.fallbacks, d->config->state_dir, d->config->close_public.on);
 	open_cluster(d, l->loop);
-	if ((r = open_kernel(d, l->loop)) < 0 || (r = open_dns(d)) < 0 ||
+	if ((r = open_kernel(d, l->loop)) < 0 || (r = open_dns(d, l->loop)) < 0 ||
 		(r = open_ingress(d, l->loop)) < 0)
 		return r;
 	open_documents(d, l->loop);
@@ -805,8 +808,9 @@ static int start(struct life *l)
 	forwarding_open(&d->forwarding);
 	if (!d->forwarding.ruleset)
 		ruleset_hold_look_ups(&(struct look_ups){0});
-	catch_look_ups(d);
+	(void)want_look_ups(d, &(struct look_ups){0});
 	forwarding_start(&d->forwarding);
+	catch_look_ups(d);
 	close_pools(d);
 	close_ports(d);
 	facts_listen(d->facts, on_document, d);

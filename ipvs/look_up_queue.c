@@ -9,6 +9,7 @@
 #include <netinet/ip.h>
 #include <netinet/ip6.h>
 #include <netinet/udp.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include "batch.h"
@@ -21,6 +22,8 @@
 #define PACKET_MAX (PACKET_HEADER_MAX + sizeof(struct udphdr) + CAUGHT_QUERY_MAX)
 /* The size in bytes of a netlink message without a packet. */
 #define MESSAGE_MAX 512
+/* A packet on loopback has arrived when send() returns, unless the kernel is very busy. */
+#define ARRIVAL_MS 20
 
 static struct nlmsghdr *begin(void *buffer, uint8_t type)
 {
@@ -117,12 +120,15 @@ static bool parse_message(
 	bool is_whole = false;
 
 	ret->link = 0;
+	ret->is_own = false;
 	mnl_attr_for_each(a, h, sizeof(*g))
 	{
 		if (mnl_attr_get_type(a) == NFQA_PACKET_HDR) /* It begins with the number. */
 			q->last = mnl_attr_get_u32(a);
 		else if (mnl_attr_get_type(a) == NFQA_IFINDEX_OUTDEV)
 			ret->link = ntohl(mnl_attr_get_u32(a));
+		else if (mnl_attr_get_type(a) == NFQA_MARK)
+			ret->is_own = ntohl(mnl_attr_get_u32(a)) == LOOK_UPS_MARK_OWN;
 		else if (mnl_attr_get_type(a) == NFQA_PAYLOAD)
 			is_whole = parse_packet(g->nfgen_family, mnl_attr_get_payload(a),
 				mnl_attr_get_payload_len(a), ret);
@@ -165,10 +171,50 @@ int look_up_queue_answer(const struct look_up_queue *q, const struct caught_quer
 	uint8_t packet[PACKET_MAX];
 	const size_t at = packet_put_header(from, to, IPPROTO_UDP, n_payload, packet);
 
+	packet[to->family == AF_INET ? offsetof(struct iphdr, ttl)
+				     : offsetof(struct ip6_hdr, ip6_hlim)] = LOOK_UPS_HOPS;
 	memcpy(packet + at, &udp, sizeof(udp));
 	memcpy(packet + at + sizeof(udp), answer, n);
 	udp.check = packet_checksum(from, to, IPPROTO_UDP, packet + at, n_payload) ?: UINT16_MAX;
 	memcpy(packet + at, &udp, sizeof(udp));
 	return packet_send(
 		to->family == AF_INET ? q->raw4 : q->raw6, to, query->link, packet, at + n_payload);
+}
+
+/* Binds a socket to the client's address, and returns its port. That is 0 if the address is not the host's, as with a
+ * transparent proxy. */
+static uint16_t bind_as_client(int fd, const struct caught_query *query)
+{
+	const struct ip_addr *a = &query->client.address;
+	union {
+		struct sockaddr any;
+		struct sockaddr_in v4;
+		struct sockaddr_in6 v6;
+	} own = {.v6 = {.sin6_family = a->family, .sin6_scope_id = query->link}};
+
+	memcpy(a->family == AF_INET ? (void *)&own.v4.sin_addr : (void *)&own.v6.sin6_addr,
+		a->bytes, ip_addr_len(a->family));
+	if (bind(fd, &own.any, sizeof(own)) < 0 ||
+		getsockname(fd, &own.any, &(socklen_t){sizeof(own)}) < 0)
+		return 0;
+	return ntohs(own.v4.sin_port);
+}
+
+bool look_up_queue_is_dropped(const struct look_up_queue *q, const struct caught_query *query)
+{
+	struct pollfd p = {
+		socket(query->client.address.family, SOCK_DGRAM | SOCK_CLOEXEC, 0), POLLIN};
+	struct caught_query test = *query;
+	bool is_dropped = false;
+
+	if (p.fd < 0)
+		return false;
+	test.client.port = bind_as_client(p.fd, query);
+	if (test.client.port) {
+		const int r = look_up_queue_answer(q, &test, query->bytes, 0);
+
+		is_dropped = r == -EPERM || (r == 0 && poll(&p, 1, ARRIVAL_MS) == 0);
+	}
+	close(p.fd);
+	return is_dropped;
 }

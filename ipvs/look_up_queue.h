@@ -9,6 +9,7 @@
 struct caught_query {
 	struct tcp_end client, server;
 	unsigned int link; /* The index of the interface between the two. */
+	bool is_own;       /* The client is one of this host's own programs. */
 	size_t n;
 	uint8_t bytes[CAUGHT_QUERY_MAX];
 };
@@ -31,3 +32,6 @@ void look_up_queue_release(const struct look_up_queue *q);
 /* Sends an answer of at most CAUGHT_QUERY_MAX bytes. Returns 0 or a negative errno. */
 int look_up_queue_answer(const struct look_up_queue *q, const struct caught_query *query,
 	const uint8_t *answer, size_t n);
+/* Sends an empty answer to a socket of its own, as if that had sent the query, which must be `is_own`. Returns whether
+ * the host's firewall has dropped it. That takes some 20 ms to find out; otherwise it waits for nothing. */
+bool look_up_queue_is_dropped(const struct look_up_queue *q, const struct caught_query *query);

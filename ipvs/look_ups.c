@@ -3,7 +3,10 @@
 
 #include <arpa/nameser.h>
 #include <ctype.h>
+#include <netinet/icmp6.h>
 #include <netinet/ip.h>
+#include <netinet/ip6.h>
+#include <netinet/ip_icmp.h>
 #include <netinet/udp.h>
 #include <sys/param.h>
 
@@ -14,8 +17,15 @@
 #define ZONES "zones"
 #define CATCH "catch"
 #define UNANSWERED "unanswered"
+#define MOVED "moved-port"
+#define DISGUISE "disguise"
+#define UNDISGUISE "undisguise"
 
-#define MARK_COPY 0x76697068
+/* The marks of all copies have these bits. They differ only in the lowest. */
+#define MARK_COPY (LOOK_UPS_MARK_OWN & ~1U)
+/* An answer may pass so many routers inside a container or a virtual machine. */
+#define HOPS_LOST_MAX 7
+#define LOOPBACK_INDEX 1
 /* These offsets count from the UDP header. */
 #define FLAGS_AT (sizeof(struct udphdr) + 2)
 #define NAME_AT (sizeof(struct udphdr) + NS_HFIXEDSZ)
@@ -30,6 +40,42 @@ static void if_mark(struct rule *r, uint32_t mark)
 {
 	load_meta(r, NFT_META_MARK);
 	if_equal(r, &mark, sizeof(mark));
+}
+
+static void if_copy(struct rule *r)
+{
+	load_meta(r, NFT_META_MARK);
+	mask_and_flip(r, &(uint32_t){~1U}, &(uint32_t){0}, sizeof(uint32_t));
+	if_equal(r, &(uint32_t){MARK_COPY}, sizeof(uint32_t));
+}
+
+/* Compares the interface `link`, which is NFT_META_IIF or NFT_META_OIF, with this index. */
+static void if_link(struct rule *r, uint32_t link, uint32_t how, uint32_t index)
+{
+	load_meta(r, link);
+	if_compares(r, how, &index, sizeof(index));
+}
+
+static void if_port(struct rule *r, size_t at, uint16_t port)
+{
+	load_bytes(r, NFT_PAYLOAD_TRANSPORT_HEADER, at, sizeof(port));
+	if_equal(r, &(uint16_t){htons(port)}, sizeof(port));
+}
+
+/* For the rules that all packets pass: with IPv4 it is faster than if_protocol(). */
+static void if_carries(struct rule *r, uint32_t how, uint8_t protocol)
+{
+	if (r->writer->family == AF_INET)
+		load_bytes(r, NFT_PAYLOAD_NETWORK_HEADER, offsetof(struct iphdr, protocol), 1);
+	else
+		load_meta(r, NFT_META_L4PROTO);
+	if_compares(r, how, &protocol, sizeof(protocol));
+}
+
+static size_t hops_at(const struct rule *r)
+{
+	return r->writer->family == AF_INET ? offsetof(struct iphdr, ttl)
+					    : offsetof(struct ip6_hdr, ip6_hlim);
 }
 
 static void if_udp_field(struct rule *r, size_t at, uint32_t how, size_t value)
@@ -66,8 +112,10 @@ static void put_copy(struct nft_writer *w, uint32_t link)
 {
 	struct rule r = rule_in(w, CATCH);
 
-	load_meta(&r, link);
-	if_compares(&r, NFT_CMP_NEQ, &(uint32_t){0}, sizeof(uint32_t));
+	if_link(&r, link, NFT_CMP_NEQ, 0);
+	then_mark(&r, link == NFT_META_OIF ? LOOK_UPS_MARK_OWN : MARK_COPY);
+	r = rule_in(w, CATCH);
+	if_link(&r, link, NFT_CMP_NEQ, 0);
 	load_address(&r, link == NFT_META_OIF);
 	r.into = NFT_REG_2;
 	load_meta(&r, link);
@@ -81,8 +129,6 @@ static void put_catch(struct nft_writer *w)
 	struct rule r;
 
 	put_chain(w, NFT_MSG_NEWCHAIN, CATCH, NULL);
-	r = rule_in(w, CATCH);
-	then_mark(&r, MARK_COPY);
 	put_copy(w, NFT_META_OIF);
 	put_copy(w, NFT_META_IIF);
 	r = rule_in(w, CATCH);
@@ -152,32 +198,81 @@ static void put_zones(struct nft_writer *w, const struct look_ups *l)
 	}
 }
 
-/* Begins a chain that all packets of a hook pass. Its first rule ends it for most of them. */
-static void put_entrance(struct nft_writer *w, const char *chain, uint32_t hook)
+/* Drops an error by ICMP that quotes one of vipd's answers. */
+static void put_quoted_answer(struct nft_writer *w, const char *chain)
 {
-	struct rule r = rule_at(w, chain, hook, BEFORE_TRACKING);
+	const bool v4 = w->family == AF_INET;
+	const size_t udp = ICMP_MINLEN + (v4 ? sizeof(struct iphdr) : sizeof(struct ip6_hdr));
+	struct rule r = rule_in(w, chain);
 
-	if (w->family == AF_INET) /* This is faster. */
-		load_bytes(&r, NFT_PAYLOAD_NETWORK_HEADER, offsetof(struct iphdr, protocol), 1);
-	else
-		load_meta(&r, NFT_META_L4PROTO);
-	if_compares(&r, NFT_CMP_NEQ, &(uint8_t){IPPROTO_UDP}, sizeof(uint8_t));
-	then_accept(&r);
+	if_icmp(&r);
+	load_bytes(&r, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1);
+	if_equal(&r, &(uint8_t){v4 ? ICMP_DEST_UNREACH : ICMP6_DST_UNREACH}, 1);
+	if_masked(&r, ICMP_MINLEN + hops_at(&r), NFT_CMP_EQ, &(uint8_t){UINT8_MAX - HOPS_LOST_MAX},
+		&(uint8_t){LOOK_UPS_HOPS - HOPS_LOST_MAX}, 1);
+	if_port(&r, udp + offsetof(struct udphdr, source), NS_DEFAULTPORT);
+	then_drop(&r);
 }
 
+/* Ends the chain for all but queries by UDP. */
 static void put_only_dns(struct nft_writer *w, const char *chain)
 {
 	struct rule r = rule_in(w, chain);
 
 	if_udp_field(&r, offsetof(struct udphdr, dest), NFT_CMP_NEQ, NS_DEFAULTPORT);
 	then_accept(&r);
+	put_quoted_answer(w, chain);
+	r = rule_in(w, chain);
+	if_carries(&r, NFT_CMP_NEQ, IPPROTO_UDP);
+	then_accept(&r);
 }
 
-static void put_own(struct nft_writer *w, const struct look_ups *l)
+static void put_move(struct nft_writer *w, uint8_t protocol, bool is_query)
+{
+	const size_t at =
+		is_query ? offsetof(struct udphdr, dest) : offsetof(struct udphdr, source);
+	struct rule r = rule_in(w, MOVED);
+
+	load_address(&r, is_query);
+	if_equal(&r, LOOK_UPS_ADDRESS.bytes, sizeof(struct in_addr));
+	if_protocol(&r, protocol);
+	if_port(&r, at, is_query ? NS_DEFAULTPORT : LOOK_UPS_PORT);
+	EXPRESSION(&r, "notrack", {0});
+	load_value(&r, &(uint16_t){htons(is_query ? LOOK_UPS_PORT : NS_DEFAULTPORT)},
+		sizeof(uint16_t));
+	store_bytes(&r, NFT_PAYLOAD_TRANSPORT_HEADER, at, sizeof(uint16_t));
+	then_accept(&r);
+}
+
+/* While vipd does not run, queries by UDP are caught instead. The error about a closed port would name the wrong one, and
+ * so not reach their client. */
+static void put_moved_port(struct nft_writer *w, const struct look_ups *l)
 {
 	struct rule r;
 
-	put_entrance(w, OWN, NF_INET_LOCAL_OUT);
+	put_chain(w, NFT_MSG_NEWCHAIN, MOVED, NULL);
+	put_move(w, IPPROTO_TCP, true);
+	put_move(w, IPPROTO_TCP, false);
+	if (!l->is_unattended)
+		put_move(w, IPPROTO_UDP, true);
+	put_move(w, IPPROTO_UDP, false);
+	for (int is_query = 0; is_query <= 1; is_query++) {
+		r = rule_in(w, OWN);
+		load_address(&r, is_query);
+		if_equal(&r, LOOK_UPS_ADDRESS.bytes, sizeof(struct in_addr));
+		then_enter(&r, NFT_JUMP, MOVED);
+	}
+}
+
+/* All outgoing packets pass this chain, so its first rules are the cheapest that the kernel has, and end it for most. */
+static void put_own(struct nft_writer *w, const struct look_ups *l)
+{
+	struct rule r = rule_at(w, OWN, NF_INET_LOCAL_OUT, BEFORE_TRACKING);
+
+	if (l->moves_port && w->family == AF_INET)
+		put_moved_port(w, l);
+	if_carries(&r, NFT_CMP_EQ, IPPROTO_TCP);
+	then_accept(&r);
 	/* A tracked answer would begin a connection from the server, and the socket's next query would miss its NAT. */
 	r = rule_in(w, OWN);
 	if_mark(&r, LOOK_UPS_MARK_ANSWER);
@@ -186,7 +281,7 @@ static void put_own(struct nft_writer *w, const struct look_ups *l)
 	put_only_dns(w, OWN);
 
 	r = rule_in(w, OWN);
-	if_mark(&r, MARK_COPY);
+	if_copy(&r);
 	then_queue(&r, LOOK_UPS_QUEUE, l->is_unattended ? NFT_QUEUE_FLAG_BYPASS : 0);
 
 	r = rule_in(w, OWN);
@@ -203,9 +298,10 @@ static void put_own(struct nft_writer *w, const struct look_ups *l)
 /* The rules go by the beginnings of names, so they also cover a bridge that comes while vipd does not run. */
 static void put_guests(struct nft_writer *w, const struct look_ups *l)
 {
-	struct rule r;
+	struct rule r = rule_at(w, GUESTS, NF_INET_PRE_ROUTING, BEFORE_TRACKING);
 
-	put_entrance(w, GUESTS, NF_INET_PRE_ROUTING);
+	if_carries(&r, NFT_CMP_EQ, IPPROTO_TCP);
+	then_accept(&r);
 	put_only_dns(w, GUESTS);
 	for (size_t i = 0; i < l->passed.n; i++) {
 		r = rule_in(w, GUESTS);
@@ -244,6 +340,41 @@ static void swap(struct rule *r, uint32_t header, size_t at, size_t n)
 	store_swapped(r, NFT_REG_2, header, at, n);
 }
 
+static void swap_addresses(struct rule *r)
+{
+	swap(r, NFT_PAYLOAD_NETWORK_HEADER, address_at(r, false), ip_addr_len(r->writer->family));
+}
+
+/* store_bytes() would also change the checksum of UDP, which does not cover the hop limit. */
+static void store_hops(struct rule *r)
+{
+	const bool v4 = r->writer->family == AF_INET;
+
+	load_value(r, &(uint8_t){LOOK_UPS_HOPS}, 1);
+	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1),
+		U32(NFTNL_EXPR_PAYLOAD_BASE, NFT_PAYLOAD_NETWORK_HEADER),
+		U32(NFTNL_EXPR_PAYLOAD_OFFSET, hops_at(r)), U32(NFTNL_EXPR_PAYLOAD_LEN, 1),
+		U32(NFTNL_EXPR_PAYLOAD_CSUM_TYPE,
+			v4 ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE),
+		U32(NFTNL_EXPR_PAYLOAD_CSUM_OFFSET, v4 ? offsetof(struct iphdr, check) : 0));
+}
+
+/* A packet keeps its route on loopback, so its addresses do not matter there. The first swap comes after all output
+ * chains, which could route the packet to the server, or reject it as a VPN's kill switch does. The second comes before
+ * IPVS, since the server's address may be a VIP. */
+static void put_disguise(struct nft_writer *w, bool is_input)
+{
+	struct rule r = is_input ? rule_at(w, UNDISGUISE, NF_INET_LOCAL_IN, BEFORE_IPVS - 1)
+				 : rule_at(w, DISGUISE, NF_INET_POST_ROUTING, AFTER_ALL + 1);
+
+	load_bytes(&r, NFT_PAYLOAD_NETWORK_HEADER, hops_at(&r), 1);
+	if_equal(&r, &(uint8_t){LOOK_UPS_HOPS}, 1);
+	if_link(&r, is_input ? NFT_META_IIF : NFT_META_OIF, NFT_CMP_EQ, LOOPBACK_INDEX);
+	if_udp_field(&r, offsetof(struct udphdr, source), NFT_CMP_EQ, NS_DEFAULTPORT);
+	swap_addresses(&r);
+	put_rule(&r);
+}
+
 /* Turns the copy into its own answer. An error by ICMP would also fail the next query of the client's socket, and make
  * glibc skip its other search domains. */
 static void put_unanswered(struct nft_writer *w)
@@ -253,9 +384,10 @@ static void put_unanswered(struct nft_writer *w)
 
 	put_chain(w, NFT_MSG_NEWCHAIN, UNANSWERED,
 		&(struct hook){"route", NF_INET_LOCAL_OUT, BEFORE_TRACKING + 1});
-	if_mark(&r, MARK_COPY);
+	if_copy(&r);
 	if_protocol(&r, IPPROTO_UDP);
-	swap(&r, NFT_PAYLOAD_NETWORK_HEADER, address_at(&r, false), ip_addr_len(w->family));
+	swap_addresses(&r);
+	store_hops(&r);
 	swap(&r, NFT_PAYLOAD_TRANSPORT_HEADER, offsetof(struct udphdr, source), sizeof(uint16_t));
 	load_value(&r, flags, sizeof(flags));
 	store_bytes(&r, NFT_PAYLOAD_TRANSPORT_HEADER, FLAGS_AT, sizeof(flags));
@@ -273,12 +405,27 @@ void look_ups_put(struct nft_writer *w, const struct look_ups *l)
 		put_guests(w, l);
 	if (l->is_unattended)
 		put_unanswered(w);
+	if (l->disguises) {
+		put_disguise(w, false);
+		put_disguise(w, true);
+	}
+}
+
+/* The table is created first, because deleting one that does not exist would fail the whole transaction. */
+void look_ups_put_held(struct nft_writer *w, const struct look_ups *l)
+{
+	put_table(w, NFT_MSG_NEWTABLE, true);
+	put_table(w, NFT_MSG_DELTABLE, false);
+	if (l->n_zones)
+		put_table(w, NFT_MSG_NEWTABLE, true);
+	look_ups_put(w, l);
 }
 
 /* Each chain is created first, because deleting one that does not exist would fail the whole transaction. */
 void look_ups_put_anew(struct nft_writer *w, const struct look_ups *l)
 {
-	static const char *const chains[] = {UNANSWERED, GUESTS, OWN, ZONES, CATCH};
+	static const char *const chains[] = {
+		DISGUISE, UNDISGUISE, UNANSWERED, GUESTS, OWN, MOVED, ZONES, CATCH};
 
 	if (l->n_zones)
 		put_table(w, NFT_MSG_NEWTABLE, false);

@@ -49,6 +49,7 @@ struct nft {
 	 */
 	unsigned int held;
 	unsigned int held_backends; /* Those in which that table has the set `backends`. */
+	unsigned int held_names;    /* Those in which NFT_TABLE_HELD_NAMES exists. */
 	/* A notification of another program's change may have been lost. */
 	bool missed;
 	char buffer[NFT_MESSAGE_SIZE] __attribute__((aligned(NLMSG_ALIGNTO)));
@@ -146,6 +147,34 @@ static int release(struct nft *n, uint8_t family)
 	return is_held ? replace(n, family, NFT_TABLE_HELD, NULL, NULL, NULL) : 0;
 }
 
+static int write_held_names(struct nft *n, uint8_t family, const struct look_ups *look_ups)
+{
+	struct nft_writer w = begin(n, family, NFT_TABLE_HELD_NAMES);
+
+	look_ups_put_held(&w, look_ups);
+	return commit(n, &w);
+}
+
+void nft_hold_look_ups(struct nft *n, uint8_t family, const struct look_ups *look_ups)
+{
+	const bool was_held = n->held_names & netconf_bit(family);
+
+	n->held_names &= ~netconf_bit(family);
+	if (look_ups->n_zones && write_held_names(n, family, look_ups) == 0)
+		n->held_names |= netconf_bit(family);
+	else if (was_held)
+		(void)write_held_names(n, family, &(struct look_ups){0});
+}
+
+/* Only one table may disguise answers, since a second swap would undo the first. */
+static struct look_ups for_main_table(const struct nft *n, uint8_t family, const struct look_ups *l)
+{
+	struct look_ups rest = *l;
+
+	rest.disguises &= !(n->held_names & netconf_bit(family));
+	return rest;
+}
+
 /*
  * A failure to write NFT_TABLE_HELD is no error. That table is only a copy of the NAT chains that other programs cannot
  * flush, and kernels before 5.12 refuse it.
@@ -153,7 +182,8 @@ static int release(struct nft *n, uint8_t family)
 int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements,
 	const struct look_ups *look_ups)
 {
-	int r = replace(n, rules->family, NFT_TABLE, rules, elements, look_ups);
+	const struct look_ups rest = for_main_table(n, rules->family, look_ups);
+	int r = replace(n, rules->family, NFT_TABLE, rules, elements, &rest);
 
 	if (r < 0)
 		return r;
@@ -168,9 +198,10 @@ int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_ele
 
 int nft_write_look_ups(struct nft *n, uint8_t family, const struct look_ups *look_ups)
 {
+	const struct look_ups rest = for_main_table(n, family, look_ups);
 	struct nft_writer w = begin(n, family, NFT_TABLE);
 
-	look_ups_put_anew(&w, look_ups);
+	look_ups_put_anew(&w, &rest);
 	return commit(n, &w);
 }
 
@@ -238,6 +269,7 @@ int nft_remove(struct nft *n, uint8_t family)
 {
 	int r = release(n, family);
 
+	nft_hold_look_ups(n, family, &(struct look_ups){0});
 	r = r < 0 ? r : replace(n, family, NFT_TABLE_PORTS, NULL, NULL, NULL);
 	return r < 0 ? r : replace(n, family, NFT_TABLE, NULL, NULL, NULL);
 }
@@ -302,7 +334,8 @@ uint64_t nft_count_blocked(struct nft *n, uint8_t family)
 static bool is_own_table(const char *name)
 {
 	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_HELD) == 0 ||
-	       strcmp(name, NFT_TABLE_PORTS) == 0 || strcmp(name, NFT_TABLE_STOPPED) == 0;
+	       strcmp(name, NFT_TABLE_PORTS) == 0 || strcmp(name, NFT_TABLE_STOPPED) == 0 ||
+	       strcmp(name, NFT_TABLE_HELD_NAMES) == 0;
 }
 
 struct survey {

@@ -8,14 +8,21 @@
 #include "look_ups.h"
 #include "nft_rules.h"
 
+/* This table has a copy of the chains of look_ups.h, which belongs to vipd's socket like NFT_TABLE_HELD. Without it,
+ * look-ups would leave the host from `nft flush ruleset` until the repair. */
+#define NFT_TABLE_HELD_NAMES "vipd-held-names"
+
 struct nft;
 
 /* Connects in the calling thread's network namespace. Returns 0 or a negative errno. -EPROTONOSUPPORT means that the
  * kernel has no nf_tables, or is older than Linux 4.18, where its NAT does not work beside that of iptables. */
 int nft_open(struct nft **ret);
-/* Closes the socket. The kernel then removes the table NFT_TABLE_HELD, which belongs to that socket. Takes NULL;
- * returns NULL. */
+/* Closes the socket. The kernel then removes the held tables, which belong to that socket. Takes NULL; returns NULL. */
 struct nft *nft_free(struct nft *n);
+
+/* Replaces NFT_TABLE_HELD_NAMES, or removes it if there are no zones. Write the main table next, with the same
+ * `look_ups`. A failure is no error, since kernels before 5.12 refuse such a table. */
+void nft_hold_look_ups(struct nft *n, uint8_t family, const struct look_ups *look_ups);
 
 /* The next six functions return 0 or a negative errno. Each works on one family, and skips addresses of the other. */
 

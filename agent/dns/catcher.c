@@ -2,6 +2,8 @@
 #include "agent/dns/catcher.h"
 
 #include <errno.h>
+#include <stdatomic.h>
+#include <sys/eventfd.h>
 
 #include "agent/base/array.h"
 #include "agent/base/dcos.h"
@@ -11,6 +13,13 @@
 /* The queries of one turn of the loop, and the most that are put off while vipd starts. */
 #define BATCH 64
 #define DEFERRED_MAX 16384
+/* The firewall is tested for so many servers in each round of this length. */
+#define TESTS_MAX 4
+#define TEST_ROUND NSEC_PER_SEC
+/* It counts as blocking after so many failed tests for one server, since a very busy kernel can fail one. That lasts
+ * until a test passes, or for longer than name_check.h takes to look a name up again. */
+#define FAILURES_MIN 3
+#define BLOCK_LASTS (90 * NSEC_PER_SEC)
 
 struct catcher {
 	struct look_up_queue queue;
@@ -21,6 +30,16 @@ struct catcher {
 	bool was_dropped;
 	size_t n_deferred;
 	struct caught_query *deferred;
+	int alarm;
+	atomic_bool wants_disguise, is_disguised;
+	/* The servers that were tested in the current round. */
+	struct ip_addr tested[TESTS_MAX];
+	size_t n_tested;
+	nsec_t round_ends;
+	/* The server of the last failed test, and the failures since it has last passed one. */
+	struct ip_addr blocked;
+	unsigned int n_failures;
+	_Atomic nsec_t blocked_until;
 };
 
 const char *catcher_choose(const struct config *config, struct look_ups *ret)
@@ -40,13 +59,63 @@ const char *catcher_choose(const struct config *config, struct look_ups *ret)
 	return NULL;
 }
 
+static void test_firewall(struct catcher *c, const struct caught_query *query)
+{
+	const struct ip_addr *server = &query->server.address;
+	const nsec_t now = now_ns();
+
+	if (now >= c->round_ends) {
+		c->round_ends = now + TEST_ROUND;
+		c->n_tested = 0;
+	}
+	if (c->n_tested == TESTS_MAX || addresses_include(c->tested, c->n_tested, server))
+		return;
+	c->tested[c->n_tested++] = *server;
+	if (!look_up_queue_is_dropped(&c->queue, query)) {
+		if (ip_addr_equal(server, &c->blocked))
+			c->blocked_until = c->n_failures = 0;
+	} else if (!atomic_exchange(&c->wants_disguise, true)) {
+		(void)eventfd_write(c->alarm, 1);
+	} else {
+		c->blocked = *server;
+		if (++c->n_failures >= FAILURES_MIN)
+			c->blocked_until = now + BLOCK_LASTS;
+	}
+}
+
+static bool awaits_disguise(const struct catcher *c)
+{
+	return c->wants_disguise && !c->is_disguised;
+}
+
+bool catcher_wants_disguise(const struct catcher *c)
+{
+	return c->wants_disguise;
+}
+
+void catcher_set_disguised(struct catcher *c)
+{
+	c->is_disguised = true;
+}
+
+bool catcher_is_blocked(const struct catcher *c)
+{
+	return now_ns() < c->blocked_until;
+}
+
 /* Returns false if the query is to be put off. */
 static bool serve(struct catcher *c, const struct caught_query *query, bool may_defer)
 {
 	uint8_t answer[DNS_ANSWER_MAX];
-	const size_t n = c->answer(c->userdata, query, may_defer, answer);
-	const int r = n && n != DNS_LATER ? look_up_queue_answer(&c->queue, query, answer, n) : 0;
+	size_t n;
+	int r;
 
+	if (query->is_own && !awaits_disguise(c))
+		test_firewall(c, query);
+	if (query->is_own && awaits_disguise(c) && may_defer)
+		return false;
+	n = c->answer(c->userdata, query, may_defer, answer);
+	r = n && n != DNS_LATER ? look_up_queue_answer(&c->queue, query, answer, n) : 0;
 	*c->n_unsent += r < 0;
 	if (r == -EPERM && !c->was_dropped)
 		log_warning(
@@ -81,8 +150,8 @@ void catcher_retry(struct catcher *c)
 		free(STEAL(c->deferred));
 }
 
-int catcher_new(
-	sd_event *loop, catcher_fn answer, void *userdata, uint64_t *n_unsent, struct catcher **ret)
+int catcher_new(sd_event *loop, catcher_fn answer, void *userdata, uint64_t *n_unsent, int alarm,
+	struct catcher **ret)
 {
 	const int kept = kept_take_unread(&(struct sockaddr){.sa_family = AF_NETLINK}, SOCK_RAW);
 	struct catcher *c = xcalloc(1, sizeof(*c));
@@ -91,6 +160,7 @@ int catcher_new(
 	c->answer = answer;
 	c->userdata = userdata;
 	c->n_unsent = n_unsent;
+	c->alarm = alarm;
 	if (r >= 0)
 		r = sd_event_add_io(loop, &c->io, c->queue.fd, EPOLLIN, on_queries, c);
 	if (r >= 0 && kept < 0)

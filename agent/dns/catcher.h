@@ -3,6 +3,10 @@
 /*
  * Answers the look-ups that the kernel has caught on their way to other name servers (ipvs/look_ups.h). systemd keeps
  * the queue's socket, so they wait there during a restart. A client repeats one that a vipd has read and not answered.
+ *
+ * An answer to one of the host's programs comes by loopback with the server's address, which some firewalls drop. The rules
+ * that disguise it cost every packet some time. So a host gets them only when a test has shown that it needs them, and
+ * keeps them until vipd starts again. The test precedes an answer, once a second for each server that programs ask.
  */
 #include <systemd/sd-event.h>
 
@@ -20,9 +24,17 @@ typedef size_t (*catcher_fn)(void *userdata, const struct caught_query *query, b
 
 struct catcher;
 
-/* `n_unsent` counts the answers that the kernel does not take. Returns 0 or a negative errno. */
-int catcher_new(sd_event *loop, catcher_fn answer, void *userdata, uint64_t *n_unsent,
+/* `n_unsent` counts the answers that the kernel does not take. It writes to the eventfd `alarm` when
+ * catcher_wants_disguise() becomes true. Returns 0 or a negative errno. */
+int catcher_new(sd_event *loop, catcher_fn answer, void *userdata, uint64_t *n_unsent, int alarm,
 	struct catcher **ret);
 struct catcher *catcher_free(struct catcher *c); /* takes NULL; returns NULL */
 /* Tries the queries again that were put off. `c` may be NULL. */
 void catcher_retry(struct catcher *c);
+
+/* Any thread may call the next three. The host's queries are put off from the moment at which the catcher wants the
+ * disguise until it hears that the rules were written, or could not be. Call catcher_retry() then. */
+bool catcher_wants_disguise(const struct catcher *c);
+void catcher_set_disguised(struct catcher *c);
+/* Returns whether the firewall has lately dropped the answers in spite of the disguise. */
+bool catcher_is_blocked(const struct catcher *c);

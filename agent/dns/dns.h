@@ -10,10 +10,13 @@
  * While the whole process is frozen, look-ups on this host can fail until systemd's watchdog
  * replaces it.
  */
+#include <systemd/sd-event.h>
+
 #include "agent/config.h"
 #include "agent/dns/dns_message.h"
 
 struct dns;
+struct look_ups;
 
 struct dns_stats {
 	struct dns_counts udp, tcp;
@@ -30,8 +33,6 @@ struct dns_stats {
 struct dns_listener_view {
 	struct endpoint endpoint;
 	const char *error; /* NULL: it is listened on. */
-	/* Another server, such as dnsmasq, has the default address, and the kernel catches vipd's names on their way there. */
-	bool is_ceded;
 };
 
 /* `zone` is that of services that nodes offer: "vip.internal". Listens nowhere yet. 0 or a negative errno. */
@@ -41,11 +42,17 @@ struct dns *dns_free(struct dns *d); /* takes NULL; returns NULL */
 /* Listens on these from now on, port 53 unless they have another; those that stay the same are not
  * touched. An address that cannot be listened on is no failure: it is logged, shown and tried again. */
 void dns_listen(struct dns *d, const struct endpoints *listen);
-/* Also answers the look-ups that the kernel catches (catcher.h). Call it before dns_listen(). 0 or a negative errno. */
-int dns_catch(struct dns *d);
-/* Says whether the rules that catch them are in force. */
-void dns_set_caught(struct dns *d, bool is_caught);
+/* Also answers the look-ups that the kernel catches (catcher.h). Call it before dns_listen(). `loop` calls
+ * `on_new_needs` when dns_add_needs() has something new to say. 0 or a negative errno. */
+int dns_catch(struct dns *d, sd_event *loop, void (*on_new_needs)(void *userdata), void *userdata);
+/* Adds what the server needs of the rules that catch look-ups. */
+void dns_add_needs(struct dns *d, struct look_ups *l);
+/* Says whether these rules are in force. After dns_catch(), the server takes port 53 of its default address only once it
+ * has heard that they are not. */
+void dns_set_caught(struct dns *d, const struct look_ups *l, bool is_caught);
 bool dns_is_caught(const struct dns *d);
+/* Returns whether the host's firewall drops the answers to caught look-ups. */
+bool dns_is_blocked(const struct dns *d);
 /* Sets the name servers that pass vipd's zones on to it, by TCP too. Only their clients get truncated answers. */
 void dns_set_forwarders(struct dns *d, const struct ip_addr *list, size_t n);
 /* Until this is called, a query waits for its answer if that would be SERVFAIL or NXDOMAIN (startup.h). */

@@ -154,7 +154,8 @@ static void look_up(void *userdata)
 {
 	struct name_check *c = userdata;
 	const struct endpoints *listen = &c->config->dns_listen;
-	unsigned int doublings = c->state.have_resolved ? DOUBLINGS_WARNED : DOUBLINGS_MAX;
+	unsigned int doublings =
+		c->state.have_resolved || dns_is_blocked(c->dns) ? DOUBLINGS_WARNED : DOUBLINGS_MAX;
 	struct ip_addr got = {0};
 
 	c->is_asking = resolver_ask(c->resolver, c->name, &got) == -EAGAIN;

@@ -31,6 +31,9 @@
 	"names of VIPs: the server %s of /etc/resolv.conf does not know them"
 #define SOME_PROGRAMS_FIX \
 	"let /etc/resolv.conf name only a resolver that asks vipd (docs/start/dns.md)"
+#define ANSWERS_DROPPED \
+	"names of VIPs do not resolve on this node: its firewall drops vipd's answers"
+#define ANSWERS_DROPPED_FIX "let the firewall accept UDP from port 53 on loopback, in and out"
 #define HOSTS_ENTRY_FIX "remove the name from that line"
 
 /* A name in /etc/hosts that is in one of vipd's zones. */

@@ -85,7 +85,7 @@ def test_a_resolver_with_port_53_of_all_addresses_is_no_problem(host):
     wait_until(lambda: ":53" in host.run("ss", "-lnu"), "dnsmasq listens")
     host.run("sh", "-c", "echo nameserver 127.0.0.1 >/etc/resolv.conf")
     assert "names that end with .vip.internal resolve" in host.set_up("init")
-    assert "answered by catching look-ups" in (status := host.vipctl("status")) and "NOT on" not in status
+    assert "and by catching look-ups" in (status := host.vipctl("status")) and "NOT on" not in status
     assert "port 53" not in host.vipctl("doctor")
 
 

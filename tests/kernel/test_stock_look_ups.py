@@ -2,137 +2,36 @@
 """The kernel hands vipd the look-ups of its names, and leaves all others alone. tests/package/ has the restarts."""
 import contextlib
 import os
-import select
 import signal
 import socket
 import string
 import struct
-import threading
 import types
 
 import pytest
-from cluster import HELLOWORLD, ip, wait_until
+from caught import (A, BRIDGE, FOREIGN, LINK_LOCAL, NAME, SERVER, SERVER6, SILENCE, Server, World, ask, client, query,
+                    sees_both_kinds, who, wire)
+from cluster import ip, wait_until
 from firewalls import firewall
+from look_ups import LookUps, look_up
 from namespace import inside
-from nat_paths import RULES, box_on
+from nat_paths import RULES
 from paper import Backend, Paper
 from programs import Docker, Nomad, Podman, job
 from releases import LAST_VIPD
 from tagged import running
 
-NAME, FOREIGN = "web.vip.internal", "debian.org"
-SERVER, SERVER6, LINK_LOCAL = "10.0.0.254", "fd00:aa::254", "fe80::254%eth0"
-BRIDGE = "br-0123456789ab"
 TASK_ZONES = [f"{a}.thisdcos.{b}" for a in ("l4lb", "dclb") for b in ("directory", "global")]
-A, SRV, SERVFAIL, REFUSED = 1, 33, 2, 5
-AUTHORITATIVE, TRUNCATED = 4, 2
-# How long a client waits for an answer that must not come, in seconds.
-SILENCE = 1
+SRV, REFUSED, TRUNCATED = 33, 5, 2
+KERNEL = [int(n) for n in os.uname().release.split(".")[:2]]
 # The characters of the longest name that the rules can read.
-LONGEST = 253 if [int(n) for n in os.uname().release.split(".")[:2]] >= [5, 16] else 245
-
-
-def wire(name):
-    return b"".join(bytes([len(x)]) + x.encode() for x in name.split(".") if x) + b"\0"
-
-
-def query(name, kind=A, number=1, additional=b""):
-    head = struct.pack(">6H", number, 0x100, 1, 0, 0, bool(additional))
-    return head + wire(name) + struct.pack(">HH", kind, 1) + additional
-
-
-def client(place, server):
-    with inside(place.netns):
-        family, _, _, _, address = socket.getaddrinfo(server, 53, type=socket.SOCK_DGRAM)[0]
-        s = socket.socket(family, socket.SOCK_DGRAM)
-    s.settimeout(10)
-    s.connect(address)
-    return s
-
-
-def who(answer):
-    """The provider only returns the query as an answer."""
-    return "failure" if answer[3] & 15 == SERVFAIL else "vipd" if answer[2] & AUTHORITATIVE else "provider"
-
-
-def ask(place, server, name, patience=10):
-    with client(place, server) as s:
-        s.settimeout(patience)
-        s.send(query(name))
-        try:
-            return who(s.recv(2000))
-        except (ConnectionRefusedError, TimeoutError) as e:
-            return "refused" if isinstance(e, ConnectionRefusedError) else "nobody"
-
-
-class Server(contextlib.ExitStack):
-    """A name server that notes each query. With `forward`, it passes them on to that server."""
-
-    def __init__(self, place, addresses, forward=None):
-        super().__init__()
-        self.seen, self.sockets, self.stop = [], [], threading.Event()
-        self.upstream = forward and self.enter_context(client(place, forward))
-        with inside(place.netns):
-            for address in addresses:
-                family, _, _, _, at = socket.getaddrinfo(address, 53, type=socket.SOCK_DGRAM)[0]
-                self.sockets.append(self.enter_context(socket.socket(family, socket.SOCK_DGRAM)))
-                self.sockets[-1].bind(at)
-        thread = threading.Thread(target=self.serve)
-        thread.start()
-        self.callback(thread.join)
-        self.callback(self.stop.set)
-
-    def serve(self):
-        while not self.stop.is_set():
-            for s in select.select(self.sockets, [], [], 0.1)[0]:
-                message, peer = s.recvfrom(2000)
-                self.seen.append(message)
-                if self.upstream:
-                    self.upstream.send(message)
-                s.sendto(self.upstream.recv(2000) if self.upstream else message[:2] + b"\x81" + message[3:], peer)
-
-
-class World(contextlib.ExitStack):
-    """A node with a service, and the provider's name server at its gateway."""
-
-    def __init__(self, cluster):
-        super().__init__()
-        self.node, self.neighbour = cluster.nodes
-        gateway = cluster.master
-        ip([f"addr add {SERVER}/24 dev eth0", f"addr add {SERVER6}/64 dev eth0 nodad",
-            "addr add fe80::254/64 dev eth0 nodad", f"route add 172.18.0.0/24 via {self.node.address}",
-            f"route add fd00:bb::/64 via {self.node.address6}"], gateway.netns)
-        ip(["addr add fe80::11/64 dev eth0 nodad"], self.node.netns)
-        self.provider = self.enter_context(Server(gateway, [SERVER, SERVER6, LINK_LOCAL]))
-        self.services = self.node.dir / "services"
-        self.services.mkdir()
-        (self.services / "web.conf").write_text("[web]\nvip = web:8080\n")
-        self.node.spawn("web", [HELLOWORLD, "-listen", ":8080"])
-        self.options = {"masters": None, "services_dir": self.services}
-
-    def start(self, server=SERVER, **more):
-        conf = self.node.dir / "resolv.conf"
-        conf.write_text(f"nameserver {server}\n")
-        under = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"', conf]
-        self.node.start_vipd(under=under, **self.options | more)
-        wait_until(lambda: self.node.status()["dns"]["known"] and self.node.services(), "vipd has its names")
-
-    def box(self, rules="", bridge=BRIDGE):
-        return self.enter_context(box_on(self.node, rules.replace("br-box", bridge), bridge))
-
-    def leaks(self):
-        return [message for message in self.provider.seen if wire("vip.internal") in message.lower()]
+LONGEST = 253 if KERNEL >= [5, 16] else 245
 
 
 @pytest.fixture
 def world(own_cluster):
     with World(own_cluster) as w:
         yield w
-
-
-def sees_both_kinds(place, *servers):
-    for server in servers:
-        assert (ask(place, server, NAME), ask(place, server, FOREIGN)) == ("vipd", "provider"), server
 
 
 @pytest.mark.parametrize("ipv6", ["yes", "no"])
@@ -144,8 +43,31 @@ def test_the_host_finds_names_at_any_server(world, ipv6):
     assert ask(node, "127.0.0.1", NAME) == "vipd", "where no server listens"
     assert not world.leaks()
     assert node.run("cat /proc/sys/net/netfilter/nf_conntrack_count", check=False).stdout in ("0\n", "")
+    assert "disguise" not in node.run("nft list ruleset").stdout, "a host without a firewall does not pay for it"
+
+
+@pytest.mark.skipif(KERNEL < [5, 12], reason="this kernel has no held tables")
+@pytest.mark.parametrize("ipv6", ["yes", "no"])
+def test_a_flush_of_the_firewall_leaks_nothing(world, ipv6):
+    node, box = world.node, world.box()
+    world.start(ipv6=ipv6)
+    # vipd cannot repair anything meanwhile, so this is the moment after the flush.
+    node.vipd.send(signal.SIGSTOP)
+    os.waitpid(node.vipd.pid, os.WUNTRACED)
     node.run("nft flush ruleset")
-    wait_until(lambda: ask(node, SERVER, NAME) == ask(node, SERVER6, NAME) == "vipd", "the rules are repaired")
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(client(place, server)) for place in (node, box) for server in (SERVER, SERVER6)]
+        clients.append(stack.enter_context(client(node, "127.0.0.61")))
+        for s in clients:
+            s.send(query(NAME))
+        assert ask(node, SERVER, FOREIGN) == ask(box, SERVER6, FOREIGN) == "provider"
+        node.vipd.send(signal.SIGCONT)
+        assert [who(s.recv(2000)) for s in clients] == ["vipd"] * 5
+    wait_until(lambda: {"table ip vipd", "table ip6 vipd"} <= set(node.run("nft list tables").stdout.splitlines()),
+               "the rules are repaired")
+    node.kill_vipd()
+    assert ask(node, SERVER, NAME, SILENCE) == ask(box, SERVER6, NAME, SILENCE) == "nobody"
+    assert not world.leaks()
 
 
 @pytest.mark.parametrize("rules", ["", RULES], ids=["routed", "masqueraded"])
@@ -280,14 +202,20 @@ def test_where_they_are_off_no_rule_is_left(world, off, why):
 
 
 @pytest.mark.long
-def test_the_last_release_meets_no_rule_of_them(world):
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+@pytest.mark.parametrize("ipv6", ["yes", "no"])
+def test_each_release_takes_the_rules_of_the_other(world, ipv6):
     node = world.node
-    world.start()
+    world.start(ipv6=ipv6)
     node.stop_vipd()
-    node.spawn("old", [LAST_VIPD, *node.vipd_command(**world.options)[1:]])
-    wait_until(lambda: ask(node, SERVER, NAME) == ask(node, SERVER6, NAME) == "provider", "look-ups pass")
-    node.run(node.vipd_command(**world.options) + ["--early"])  # as the package does before it restarts vipd
-    assert ask(node, SERVER, NAME) == "provider"
+    old = node.spawn("old", [LAST_VIPD, *node.vipd_command(**world.options, ipv6=ipv6)[1:]])
+    wait_until(lambda: ask(node, SERVER, NAME) == ask(node, SERVER6, NAME) == "vipd" and default_address_answers(node),
+               "the last release answers")
+    old.send(signal.SIGTERM)
+    wait_until(lambda: not old.running, "it has stopped")
+    world.start(ipv6=ipv6)
+    sees_both_kinds(node, SERVER, SERVER6)
+    assert default_address_answers(node) and not world.leaks()
 
 
 def test_only_the_zones_in_use(world):
@@ -364,14 +292,53 @@ def test_srv_answers_are_truncated_only_for_a_forwarder(world):
     assert not world.provider.seen
 
 
-def test_a_resolver_may_have_port_53_of_all_addresses(world):
+def default_address_answers(node):
+    with inside(node.netns):
+        return not any(look_up("127.0.0.61", kind, NAME) for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM))
+
+
+@pytest.mark.parametrize("first", ["resolver", "vipd"])
+def test_a_resolver_may_have_port_53_of_all_addresses(world, first):
+    """The second starts while the first runs, as at a boot or when it is installed."""
     node = world.node
-    with Server(node, ["0.0.0.0"], forward=SERVER):
+    node.run("nft -f -", input=RULES)
+    if first == "vipd":
         world.start("127.0.0.1")
+    with inside(node.netns):
+        listener = socket.create_server(("", 53))
+    with listener, Server(node, ["0.0.0.0"], forward=SERVER):
+        if first == "resolver":
+            world.start("127.0.0.1")
         sees_both_kinds(node, "127.0.0.1")
-        assert ask(node, "127.0.0.61", NAME) == "vipd"
+        assert default_address_answers(node)
+        with client(node, "127.0.0.61") as s:
+            s.send(query(FOREIGN))
+            assert s.recv(2000)[3] & 15 == REFUSED
         assert "dns-port" not in str(node.status()["problems"])
+        assert [(at["address"], at["port"]) for at in node.status()["dns"]["listen"]] == [("127.0.0.61", 53)]
+    node.stop_vipd()
+    assert ask(node, "127.0.0.61", NAME) == "failure"
+    with inside(node.netns):
+        assert "Refused" in look_up("127.0.0.61", socket.SOCK_STREAM, NAME)
     assert not world.leaks()
+
+
+@pytest.mark.long
+def test_port_53_is_vipds_only_without_its_rules(world):
+    node = world.node
+
+    def has_port():
+        return "127.0.0.61:53" in node.run("ss -lntu").stdout
+
+    world.start()
+    assert not has_port()
+    node.vipctl("flush", "--yes", json=False)
+    wait_until(lambda: has_port() and ask(node, "127.0.0.61", NAME) == "failure", "it tells clients to ask elsewhere")
+    node.vipctl("resume", json=False)
+    wait_until(lambda: default_address_answers(node), "it has its names again")
+    with LookUps(node.netns, NAME) as look_ups:
+        wait_until(lambda: not has_port(), "it has given the port back", interval=0.5)
+    assert not look_ups.failures
 
 
 @pytest.mark.long

@@ -158,7 +158,8 @@ def test_protection_ends_without_breaking_a_connection(world):
                 assert [p.dead() for p in (before, during, after)] == [0] * 3
             assert node.status()["firewall"]["protecting"]
     wait_until(lambda: not node.status()["firewall"]["protecting"], "the last socket is gone", 90, 1)
-    assert set(own_tables(node)) == {"ip vipd", "ip6 vipd"} and "nat" not in own_tables(node)["ip vipd"]
+    assert {t for t in own_tables(node) if not t.endswith("-held-names")} == {"ip vipd", "ip6 vipd"}
+    assert "nat" not in own_tables(node)["ip vipd"]
 
 
 @pytest.mark.long

@@ -369,7 +369,7 @@ static void show_listeners(json_object *listen, bool caught)
 	FOR_ITEMS (l, listen) {
 		const char *error = get_text(l, "error", NULL);
 
-		if (error && !get_bool(l, "ceded")) {
+		if (error) {
 			show_listener(l, "          NOT on ");
 			printf(" (%s)\n", error);
 		}

@@ -15,7 +15,7 @@ static void find_dns(const struct daemon *d, struct problems *to)
 	for (size_t i = 0; i < n; i++) {
 		const struct endpoint *e = &views[i].endpoint;
 
-		if (views[i].error && !views[i].is_ceded)
+		if (views[i].error)
 			problem_add(to, endpoint_format(&e->address, e->port, text),
 				"vipd cannot answer DNS queries on %s port %u",
 				ip_addr_format(&e->address, address), e->port)
@@ -27,6 +27,10 @@ static void find_names(const struct daemon *d, struct problems *to)
 {
 	const struct name_state *s = name_check_update(d->name_check);
 
+	if (dns_is_blocked(d->dns)) {
+		problem_add(to, "firewall", ANSWERS_DROPPED)->fix = ANSWERS_DROPPED_FIX;
+		return;
+	}
 	if (!s->have_resolved)
 		return;
 	if (s->fail)

@@ -279,7 +279,6 @@ static json_object *listeners_view(const struct daemon *d)
 		put_address(o, "address", &views[i].endpoint.address);
 		put_int(o, "port", views[i].endpoint.port);
 		put_string(o, "error", views[i].error);
-		put_bool(o, "ceded", views[i].is_ceded);
 		json_object_array_add(list, o);
 	}
 	return list;

@@ -298,9 +298,7 @@ void why_check_name(struct trace *t)
 		const struct dns_listener_view *l = &t->in->listeners[i];
 		const char *address = ip_addr_format(&l->endpoint.address, buf);
 
-		if (l->is_ceded)
-			why_step(t, SEVERITY_OK, NULL, "answered in place of any name server");
-		else if (l->error)
+		if (l->error)
 			why_step(t, SEVERITY_NOTE,
 				"run vipctl doctor to find the program that has the port",
 				"vipd does not resolve its name on %s: %s", address, l->error);
