@@ -19,6 +19,7 @@ from cluster import HELLOWORLD, MASTER, REPO, Cluster, Failure, has_iptables, wa
 from container import Container
 from look_ups import LookUps
 from machine import Machine
+from releases import LAST_VIPD
 
 PACKAGES = pathlib.Path(os.environ["VIPD_PACKAGES"])
 CAPABILITIES = {10: "net_bind_service", 11: "net_broadcast", 12: "net_admin", 13: "net_raw"}
@@ -337,6 +338,21 @@ def test_a_restart_fails_no_look_up(machine):
         machine.run("systemctl restart vipd")
         install(machine, "first")
     assert not look_ups.failures
+
+
+@pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
+def test_an_upgrade_from_the_last_release_fails_no_look_up(machine):
+    """That release passes on sockets at port 53, in which queries wait."""
+    shutil.copy(LAST_VIPD, machine.path("/usr/sbin/vipd.old"))
+    machine.run("mv /usr/sbin/vipd.old /usr/sbin/vipd && systemctl restart vipd")
+    wait_in_step(machine)
+    load = load_of(machine)
+    with look_ups_of(machine) as look_ups:
+        install(machine, "first")
+        wait_in_step(machine)
+    assert not look_ups.failures
+    assert_unhurt(load.stop())
+    assert not has_iptables() or "127.0.0.61:61" in machine.run("ss -lnu").stdout
 
 
 def test_killed_it_comes_back(machine):
