@@ -12,8 +12,10 @@
 
 #include "nft_parts.h"
 
-#define OWN "look-ups"
-#define GUESTS "look-ups-guests"
+#define OWN_ENTRANCE "look-ups"
+#define GUESTS_ENTRANCE "look-ups-guests"
+#define OWN "own-queries"
+#define GUESTS "guests-queries"
 #define ZONES "zones"
 #define CATCH "catch"
 #define UNANSWERED "unanswered"
@@ -257,22 +259,28 @@ static void put_moved_port(struct nft_writer *w, const struct look_ups *l)
 		put_move(w, IPPROTO_UDP, true);
 	put_move(w, IPPROTO_UDP, false);
 	for (int is_query = 0; is_query <= 1; is_query++) {
-		r = rule_in(w, OWN);
+		r = rule_in(w, OWN_ENTRANCE);
 		load_address(&r, is_query);
 		if_equal(&r, LOOK_UPS_ADDRESS.bytes, sizeof(struct in_addr));
 		then_enter(&r, NFT_JUMP, MOVED);
 	}
 }
 
-/* All outgoing packets pass this chain, so its first rules are the cheapest that the kernel has, and end it for most. */
+/* Ends a chain that all packets of a hook pass, and makes the next one. A rule that does not match costs least. */
+static void then_all_but_tcp(struct rule *r, const char *next)
+{
+	put_chain(r->writer, NFT_MSG_NEWCHAIN, next, NULL);
+	if_carries(r, NFT_CMP_NEQ, IPPROTO_TCP);
+	then_enter(r, NFT_GOTO, next);
+}
+
 static void put_own(struct nft_writer *w, const struct look_ups *l)
 {
-	struct rule r = rule_at(w, OWN, NF_INET_LOCAL_OUT, BEFORE_TRACKING);
+	struct rule r = rule_at(w, OWN_ENTRANCE, NF_INET_LOCAL_OUT, BEFORE_TRACKING);
 
 	if (l->moves_port && w->family == AF_INET)
 		put_moved_port(w, l);
-	if_carries(&r, NFT_CMP_EQ, IPPROTO_TCP);
-	then_accept(&r);
+	then_all_but_tcp(&r, OWN);
 	/* A tracked answer would begin a connection from the server, and the socket's next query would miss its NAT. */
 	r = rule_in(w, OWN);
 	if_mark(&r, LOOK_UPS_MARK_ANSWER);
@@ -298,10 +306,9 @@ static void put_own(struct nft_writer *w, const struct look_ups *l)
 /* The rules go by the beginnings of names, so they also cover a bridge that comes while vipd does not run. */
 static void put_guests(struct nft_writer *w, const struct look_ups *l)
 {
-	struct rule r = rule_at(w, GUESTS, NF_INET_PRE_ROUTING, BEFORE_TRACKING);
+	struct rule r = rule_at(w, GUESTS_ENTRANCE, NF_INET_PRE_ROUTING, BEFORE_TRACKING);
 
-	if_carries(&r, NFT_CMP_EQ, IPPROTO_TCP);
-	then_accept(&r);
+	then_all_but_tcp(&r, GUESTS);
 	put_only_dns(w, GUESTS);
 	for (size_t i = 0; i < l->passed.n; i++) {
 		r = rule_in(w, GUESTS);
@@ -411,21 +418,26 @@ void look_ups_put(struct nft_writer *w, const struct look_ups *l)
 	}
 }
 
-/* The table is created first, because deleting one that does not exist would fail the whole transaction. */
+/* The table is created first, because deleting one that does not exist would fail the whole transaction. It lacks
+ * `moved-port`, for which each packet would pay twice. So from a flush until the repair, queries to LOOK_UPS_ADDRESS by
+ * UDP are caught, and those by TCP do not reach vipd. */
 void look_ups_put_held(struct nft_writer *w, const struct look_ups *l)
 {
+	struct look_ups held = *l;
+
+	held.moves_port = false;
 	put_table(w, NFT_MSG_NEWTABLE, true);
 	put_table(w, NFT_MSG_DELTABLE, false);
 	if (l->n_zones)
 		put_table(w, NFT_MSG_NEWTABLE, true);
-	look_ups_put(w, l);
+	look_ups_put(w, &held);
 }
 
 /* Each chain is created first, because deleting one that does not exist would fail the whole transaction. */
 void look_ups_put_anew(struct nft_writer *w, const struct look_ups *l)
 {
-	static const char *const chains[] = {
-		DISGUISE, UNDISGUISE, UNANSWERED, GUESTS, OWN, MOVED, ZONES, CATCH};
+	static const char *const chains[] = {DISGUISE, UNDISGUISE, UNANSWERED, GUESTS_ENTRANCE,
+		OWN_ENTRANCE, GUESTS, OWN, MOVED, ZONES, CATCH};
 
 	if (l->n_zones)
 		put_table(w, NFT_MSG_NEWTABLE, false);

@@ -3,8 +3,10 @@
 /*
  * The chains of vipd's table that hand vipd the look-ups of its names, to whichever server they were addressed.
  *
- *   chain look-ups          takes the host's own DNS queries by UDP to `zones`, and the copies to vipd's queue
- *   chain look-ups-guests   takes those that come from a bridge of containers to `zones`
+ *   chain look-ups          takes all outgoing packets but those of TCP to the next chain
+ *   chain own-queries       takes the host's own DNS queries by UDP to `zones`, and the copies to vipd's queue
+ *   chain look-ups-guests   takes all incoming packets but those of TCP to the next chain
+ *   chain guests-queries    takes the queries that come from a bridge of containers to `zones`
  *   chain zones             finds a zone in the question. nftables compares only at fixed places, so each place has a rule
  *   chain catch             makes a copy of the query, and discards the original
  *   chain unanswered        answers a copy with SERVFAIL if nobody has the queue
@@ -19,8 +21,8 @@
  * stall while vipd hangs. Nor can it be dropped, which fails the client's send(). So it goes to a second queue, which
  * nobody reads.
  *
- * A client that has given up makes its kernel send the server an error by ICMP, which quotes the whole answer. The first
- * two chains drop such errors.
+ * A client that has given up makes its kernel send the server an error by ICMP, which quotes the whole answer. The
+ * chains `*-queries` drop such errors.
  *
  * A socket at port 53 of any address keeps other name servers from binding that port of all addresses. Hence
  * `moved-port`. It changes only the port, and tracks nothing.
