@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import struct
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -276,6 +277,61 @@ def test_a_container_that_is_stopped_has_not_crashed(overlay, kind):
         start(services, docker)
         for name in traps:
             wait_gone(client, f"{name}:80")
+        assert "crashed" not in text_on(host, "events"), "not even for a moment"
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=1)
+@pytest.mark.parametrize("kind", [Docker, Podman])
+def test_a_container_ends_by_ctrl_c_or_right_after_its_restart(overlay, kind):
+    """The restart logs a stop, which says nothing about the run that follows."""
+    [host] = overlay.nodes
+    services = Services(overlay)
+    with running(kind, host) as docker:
+        (docker.dir / "flags").mkdir()
+        for name in "typed", "broken":
+            docker.docker("run", "-d", "--name", name, "-l", f"vipd.vip={name}:80", "-p", "80", "-v",
+                          f"{docker.dir}/flags:/flags", docker.image, "busybox", "sh", "-c",
+                          "busybox test -e /flags/fail && exit 3; trap 'exit 130' INT TERM; busybox sleep 1000 & wait")
+        start(services, docker)
+        for name in "typed", "broken":
+            wait_health(host, f"{name}:80", "healthy")
+        docker.docker("kill", "-s", "INT", "typed")
+        wait_gone(host, "typed:80")
+        host.stop()
+        (docker.dir / "flags" / "fail").touch()
+        docker.docker("restart", "broken")
+        docker.docker("wait", "broken")
+        start(services, docker)
+        wait_crashed(host, "broken:80", "status 3")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=1)
+def test_docker_logs_a_stop_long_after_the_end(overlay):
+    """As on a busy host: dockerd stands still while the container ends."""
+    [host] = overlay.nodes
+    services = Services(overlay)
+    with running(Docker, host) as docker, ThreadPoolExecutor() as pool:
+        flags = docker.dir / "flags"
+        flags.mkdir()
+        docker.docker("run", "-d", "--name", "one", "-l", "vipd.vip=web:80", "-p", "80", "-v", f"{flags}:/flags",
+                      docker.image, "busybox", "sh", "-c", "trap 'busybox touch /flags/told' TERM; "
+                      "until busybox test -e /flags/end; do busybox sleep 0.1; done; exit 1")
+        start(services, docker)
+        wait_health(host, "web:80", "healthy")
+        host.stop()
+        stop = pool.submit(docker.docker, "stop", "-t", "100", "one")
+        wait_until((flags / "told").exists, "it has its stop signal", 60)
+        docker.send(signal.SIGSTOP)
+        (flags / "end").touch()
+        time.sleep(4)
+        docker.process.send(signal.SIGCONT)  # nsenter has stopped with its child, and wakes it
+        stop.result()
+        start(services, docker)
+        wait_state(host, "ok")
+        wait_until(lambda: not host.get("/v1/status")["local_sources"][0]["services"], "it is forgotten", 20)
+        assert "crashed" not in text_on(host, "events")
 
 
 @pytest.mark.long

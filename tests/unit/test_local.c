@@ -47,6 +47,7 @@ struct host {
 	size_t n_chosen, n_others;
 	/* Maps each path that the driver's last run has requested to its shortest polling interval. */
 	json_object *asked;
+	const char *failed; /* The path whose last request has failed, or NULL. */
 };
 
 static struct host host_new(uint8_t number)
@@ -92,6 +93,11 @@ static json_object *ask(void *userdata, const struct question *q)
 	return member(h->answers, path);
 }
 
+static bool has_failed(void *userdata, const char *path)
+{
+	return str_equal(((struct host *)userdata)->failed, path);
+}
+
 /* Returns how many requests per hour the driver's last run has scheduled for paths that contain `part`. */
 static uint64_t count_requests(const struct host *h, const char *part)
 {
@@ -109,7 +115,7 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
 	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
 		.now = h->now, .broke = h->broke, .paused = h->paused, .holds_before = h->holds,
-		.node = h->node};
+		.node = h->node, .has_failed = has_failed};
 	struct offered_list unused;
 	bool complete;
 
@@ -770,6 +776,55 @@ static void test_docker_ports_versions_and_signals(void **state)
 	host_done(&h);
 }
 
+static void test_only_some_exit_statuses_are_a_crash(void **state)
+{
+	static const struct {
+		int status;
+		bool is_crash;
+	} cases[] = {{0, false}, {130, false}, {143, false}, {1, true}, {137, true}, {139, true}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct host h = host_new(1);
+
+		answer(&h, "/version", "{'ApiVersion': '1.41'}");
+		set_container(&h, "1.41", "'vipd.vip': 'web:80'", "monday");
+		answer(&h, "/v1.41/containers/json", "[]");
+		answer(&h, "/v1.41/containers/c1/json",
+			"{'State': {'Status': 'exited', 'ExitCode': %d}}", cases[i].status);
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		expect_in_document(&h, "web:80", cases[i].is_crash);
+		host_done(&h);
+	}
+}
+
+#define STOPS_OF_C1                                                                      \
+	"/v1.41/events?since=1800000000.25&filters=%7B%22event%22%3A%5B%22stop%22%5D%2C" \
+	"%22container%22%3A%5B%22c1%22%5D%7D"
+
+static void test_a_missed_end_is_no_crash_before_docker_has_answered(void **state)
+{
+	for (int was_stopped = 0; was_stopped < 2; was_stopped++) {
+		struct host h = host_new(1);
+
+		answer(&h, "/version", "{'ApiVersion': '1.41'}");
+		set_container(&h, "1.41", "'vipd.vip': 'web:80'", "monday");
+		answer(&h, "/v1.41/containers/json", "[]");
+		answer(&h, "/v1.41/containers/c1/json",
+			"{'State': {'Status': 'exited', 'ExitCode': 1,"
+			"'StartedAt': '2027-01-15T09:00:00.25+01:00',"
+			"'FinishedAt': '2027-01-15T10:00:00+01:00'}}");
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		HAS(&h, "web:80 one 0 stop");
+		if (was_stopped)
+			answer(&h, STOPS_OF_C1, "{'Action': 'stop'}");
+		else
+			h.failed = STOPS_OF_C1;
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		expect_in_document(&h, was_stopped ? "web:80" : "\ncrashed ", !was_stopped);
+		host_done(&h);
+	}
+}
+
 #define PUBLISHED(inner, more) \
 	"{'PrivatePort': " #inner ", 'PublicPort': 1" #inner ", 'Type': 'tcp' " more "},"
 #define UDP ", 'Type': 'udp'"
@@ -1336,6 +1391,38 @@ static void test_a_driver_can_ask_for_an_earlier_answer(void **state)
 	line_close(&l);
 }
 
+static bool ask_past(struct reading *r)
+{
+	const struct question q = {"/past?a=b", json_type_object, 3600 * NSEC_PER_SEC,
+		.until_now = true, .optional = true};
+
+	(void)r->ask(r->userdata, &q);
+	return r->has_failed(r->userdata, q.path);
+}
+
+static void test_a_driver_learns_that_there_are_no_events_until_now(void **state)
+{
+	const struct driver driver = {.read = ask_past};
+	const double before = (double)wall_us() - 1;
+	char request[1000] = "";
+	struct line l;
+	double until;
+	int fd;
+
+	line_open(&l, &driver);
+	RUN_UNTIL(&l, (fd = accept4(l.listener, NULL, NULL, SOCK_NONBLOCK)) >= 0);
+	RUN_UNTIL(&l, read(fd, request, sizeof(request) - 1) > 0);
+	assert_true(str_starts_with(request, "GET /past?a=b&until="));
+	until = strtod(strrchr(strtok(request, "\r"), '=') + 1, NULL) * 1e6;
+	assert_true(before <= until && until <= (double)wall_us() + 1);
+	assert_false(l.complete);
+	assert_true(dprintf(fd, "HTTP/1.0 200 OK\r\n\r\n") > 0);
+	close(fd);
+	RUN_UNTIL(&l, l.complete);
+	assert_int_equal(line_trouble(&l), TROUBLE_NONE);
+	line_close(&l);
+}
+
 static void test_a_missing_token_is_no_refusal(void **state)
 {
 	struct line l;
@@ -1738,6 +1825,9 @@ int main(void)
 		cmocka_unit_test(test_the_poller_tells_of_open_questions),
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
+		cmocka_unit_test(test_only_some_exit_statuses_are_a_crash),
+		cmocka_unit_test(test_a_missed_end_is_no_crash_before_docker_has_answered),
+		cmocka_unit_test(test_a_driver_learns_that_there_are_no_events_until_now),
 		cmocka_unit_test(test_a_crashed_container_reserves_no_name),
 		cmocka_unit_test(test_each_owner_has_a_budget),
 		cmocka_unit_test(test_a_host_name_has_one_owner),
