@@ -465,6 +465,7 @@ def test_what_the_kernel_does_with_commands():
 
 @pytest.mark.long
 @pytest.mark.stock
+@pytest.mark.docker
 def test_containers_of_docker_on_two_hosts():
     """By name, with Docker's rules in place; and one is replaced under load. The demo checks each of its claims."""
     if not os.environ.get("VIPD_DOCKER"):

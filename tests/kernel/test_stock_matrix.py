@@ -254,10 +254,11 @@ def assert_large_answers_arrive(site, docker):
 
 
 def assert_a_container_without_ipv6_works_as_documented(site, docker):
+    """Since Docker 28, docker-proxy answers a datagram from the address that it was sent to."""
     run_container(docker, "plain", "bridge", *publish(8081))
     failed = site.run_cells("plain", [6], "by the proxy", ["its host", "another host", "on another bridge"])
-    assert list(failed) == [("on another bridge", "udp", 6)]
-    assert "containers of this node get no answers from it by UDP" in site.why("plain")
+    assert list(failed) == ([("on another bridge", "udp", 6)] if docker.major_version() < 28 else [])
+    assert "before Docker 28, containers of this node get no answers from it by UDP" in site.why("plain")
 
 
 @pytest.mark.parametrize("proxy", [True, False], ids=["with_proxy", "without_proxy"])

@@ -12,6 +12,8 @@ from programs import Docker
 from releases import LAST_VIPD
 from tagged import running
 
+pytestmark = pytest.mark.docker
+
 PORTS = {"one": 81, "two": 82, "left": 83, "right": 84, "kept": 85}
 FIXED = {"left": 8001, "right": 8002, "kept": 8000}
 SWAPPED = "one", "two", "left", "right"

@@ -2,7 +2,7 @@
 # The ring `long` of tests/run, which reads this file. Each part is a ring "long-PART", whose reports begin with that name.
 # shellcheck shell=bash disable=SC2154,SC2034 # it shares its variables with tests/run
 
-long_parts=(netns kernel unit tsan churn no-nat stock package systems weeks)
+long_parts=(netns kernel docker unit tsan churn no-nat stock package systems weeks)
 
 ring_long-netns() { in_parts netns long-netns 4 -m 'long or random' tests/netns; }
 
@@ -12,6 +12,18 @@ ring_long-kernel() {
 	in_parts kernel long-kernel 3 -m 'long or random' --ignore $failovers tests/kernel
 	local status=$?
 	in_parts kernel long-kernel-failover 2 -m 'long or random' $failovers && return $status
+}
+
+with_new_docker() { VIPD_DOCKER=$VIPD_NEW_DOCKER "$@"; }
+
+# A Docker that does not start only skips its scenarios. So this part also fails if none has passed.
+ring_long-docker() {
+	[ -n "$VIPD_NEW_DOCKER" ] || { note_skip long-docker "the newer Docker" "tests/lib/get_program new_docker has failed"; return; }
+	with_new_docker in_parts netns long-docker-netns 2 -m docker tests/netns
+	local status=$?
+	with_new_docker in_parts kernel long-docker-kernel 1 -m docker tests/kernel || status=$?
+	[ -n "$pattern" ] || grep -qE '[0-9]+ passed' "$results"/long-docker-netns-?.log || status=2
+	return $status
 }
 
 ring_long-unit() {
@@ -91,6 +103,13 @@ once_more() {
 	done
 }
 
+docker_once_more() {
+	local place
+	for place in netns kernel; do
+		wants long-docker && with_new_docker again $place long-docker-$place && keep_part long-docker
+	done
+}
+
 # Parts that wait run beside those that compute. Guests have a high priority, so they would starve the part `netns`.
 # Each guest of the last two parts needs a processor of its own.
 run_long() {
@@ -99,6 +118,8 @@ run_long() {
 	say "Ring long, with VIPD_SEED=$VIPD_SEED"
 	side_by_side 'run_parts netns kernel'
 	once_more netns kernel
+	side_by_side 'run_parts docker'
+	docker_once_more
 	side_by_side 'run_parts unit tsan churn' 'run_parts package no-nat stock'
 	once_more tsan no-nat stock
 	side_by_side 'run_parts systems weeks'

@@ -338,11 +338,17 @@ class Docker(Program):
             "hosts": [f"unix://{self.socket}"], "group": "root", "storage-driver": "vfs",
             "containerd": "/run/containerd/containerd.sock", "deprecated-key-path": str(self.dir / "key.json"),
             **self.settings}))
-        self.process = self.spawn("dockerd", "dockerd", "--config-file", self.dir / "daemon.json")
+        # Docker 28 loads br_netfilter without modprobe. If it cannot, it needs this variable to go on.
+        self.process = self.spawn("dockerd", "setpriv", "--bounding-set=-sys_module", "env",
+                                  "DOCKER_IGNORE_BR_NETFILTER_ERROR=1", "dockerd", "--config-file",
+                                  self.dir / "daemon.json")
         self.wait(lambda: self.api("/version"), "it answers")
 
     def api(self, path):
         return exchange(UnixConnection(str(self.socket), timeout=60), "GET", path)
+
+    def major_version(self):
+        return int(self.api("/version")["Version"].partition(".")[0])
 
     def docker(self, *words):
         return self.run(self.root / "usr" / "bin" / "docker", "-H", f"unix://{self.socket}", *words).strip()

@@ -4,8 +4,8 @@
 
 # result_files DIR: lists what has the name of a result, with a NUL after each.
 result_files() {
-	local ring='(long-)?(lint|unit|asan|tsan|netns|kernel|stock|no-nat|package|platforms|churn|systems|weeks)'
-	local part='-([1-4]|again|runner|sim|random|asan|netns|churn|programs|skipped)'
+	local ring='(long-)?(lint|unit|asan|tsan|netns|kernel|stock|no-nat|package|platforms|churn|docker|systems|weeks)'
+	local part='-([1-4]|again|runner|sim|random|asan|netns|kernel|failover|churn|programs|skipped)'
 	local names="$ring($part)*\.(xml|log|status)|(build(-[at]san)?|meson-setup|guest-build|prepare|programs|old)\.log"
 	names+='|programs\.paths|remarks|failures|page-[a-z0-9-]+\.png|week-(files|mesos)-[0-9]+'
 	find "$1" -mindepth 1 -maxdepth 1 -regextype posix-extended -regex ".*/($names)" -printf '%f\0'

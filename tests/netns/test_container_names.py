@@ -15,7 +15,7 @@ from programs import Docker, Unavailable, where
 from services import Services, resolve
 from tagged import running
 
-pytestmark = pytest.mark.overlay(nodes=1)
+pytestmark = [pytest.mark.overlay(nodes=1), pytest.mark.docker]
 
 PAGE = (REPO / "docs" / "start/dns.md").read_text()
 VIP, OTHER = "web.vip.internal", "www.example.test"

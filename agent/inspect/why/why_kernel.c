@@ -232,8 +232,8 @@ static bool check_container(struct trace *t, const struct vip_backend *b)
 	else if (!direct && t->object->vip->key.protocol == IPPROTO_UDP &&
 		 notes_or_none(b->notes)->container.port)
 		why_step(t, SEVERITY_NOTE, "give the container's network IPv6, or connect by IPv4",
-			"%s is a proxy for a container without IPv6; containers of this node get "
-			"no answers from it by UDP",
+			"%s is a proxy for a container without IPv6; before Docker 28, containers "
+			"of this node get no answers from it by UDP",
 			buf);
 	else
 		return false;
