@@ -469,6 +469,14 @@ void if_connection_to_vip(struct rule *r)
 	if_vip(r, true);
 }
 
+/* The load ends the rule if there is no socket. The comparison is always true; the program nft needs one. */
+void if_socket(struct rule *r)
+{
+	EXPRESSION(r, "socket", U32(NFTNL_EXPR_SOCKET_KEY, NFT_SOCKET_TRANSPARENT),
+		U32(NFTNL_EXPR_SOCKET_DREG, NFT_REG_1));
+	if_compares(r, NFT_CMP_LTE, &(uint8_t){1}, sizeof(uint8_t));
+}
+
 void change_mark(struct rule *r, uint32_t keep, uint32_t flip)
 {
 	load_meta(r, NFT_META_MARK);
@@ -508,6 +516,13 @@ void then_drop(struct rule *r)
 {
 	EXPRESSION(r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
 		U32(NFTNL_EXPR_IMM_VERDICT, NF_DROP));
+	put_rule(r);
+}
+
+void then_return(struct rule *r)
+{
+	EXPRESSION(r, "immediate", U32(NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT),
+		U32(NFTNL_EXPR_IMM_VERDICT, (uint32_t)NFT_RETURN));
 	put_rule(r);
 }
 

@@ -112,6 +112,8 @@ void if_icmp(struct rule *r);
 void if_direction(struct rule *r, uint8_t direction);
 void if_reply(struct rule *r);
 void if_connection_to_vip(struct rule *r);
+/* Adds a match for an incoming packet that has a socket on this host, in any state. */
+void if_socket(struct rule *r);
 void change_mark(struct rule *r, uint32_t keep, uint32_t flip);
 void set_mark(struct rule *r, uint32_t bits, bool on);
 /* Adds a `dup` expression, by which this host sends an untracked copy of the packet to the packet's destination. */
@@ -119,6 +121,7 @@ void send_copy(struct rule *r);
 struct rule rule_for_vips(struct nft_writer *w, const char *chain);
 void then_accept(struct rule *r);
 void then_drop(struct rule *r);
+void then_return(struct rule *r);
 /* Ends the rule by passing the packet to `chain`. `how` is NFT_JUMP, which returns afterwards, or NFT_GOTO. */
 void then_enter(struct rule *r, int how, const char *chain);
 void then_reject(struct rule *r, uint32_t how, uint8_t code);
