@@ -9,7 +9,7 @@ struct host_ports {
 	/* The ports that Docker itself has chosen for containers with vipd's labels. */
 	struct service_key *chosen;
 	struct service_key *others;
-	bool is_partial; /* An answer from Docker is missing, so there may be more ports. */
+	bool is_partial; /* An answer from Docker is missing, so there may be other ports by now. */
 };
 
 static inline bool host_port_is_everywhere(const struct service_key *port)

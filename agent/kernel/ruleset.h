@@ -30,6 +30,8 @@ void ruleset_set_pools(struct ruleset *r, struct ip_addr *addresses, size_t n);
  * ports->is_partial is set, no port is opened again, not even one that an earlier vipd has
  * blocked. */
 void ruleset_set_ports(struct ruleset *r, const struct host_ports *ports);
+/* Sets the address families (NETCONF_*) that the host forwards. The rules for those ports depend on that. */
+void ruleset_set_forwarded(struct ruleset *r, unsigned int forwarded);
 /* Returns whether the ports from ruleset_set_ports() are really blocked. */
 bool ruleset_closes_ports(const struct ruleset *r);
 

@@ -148,6 +148,7 @@ static void read_local(void *userdata)
 		json_object_put(l->holds);
 		l->holds = STEAL(r.holds);
 		timer_at(l->again, r.again ? r.again : UINT64_MAX);
+		r.ports.is_partial |= poller_is_unheard(l->poller);
 		if (l->driver == &driver_docker)
 			take_host_ports(l->all, r.ports);
 	} else {
