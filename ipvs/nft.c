@@ -216,16 +216,21 @@ int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vi
 	return commit(n, &w);
 }
 
+/* The held table has a transaction of its own, so that it gets new backends even while the other one is flushed. */
 int nft_add_backends(
 	struct nft *n, uint8_t family, bool replace, const struct service_key *list, size_t n_list)
 {
-	struct nft_writer w = begin(n, family, NFT_TABLE);
+	struct nft_writer w;
+	int r = 0;
 
-	nft_put_backends(&w, replace, list, n_list);
-	w.table = NFT_TABLE_HELD;
-	if (n->held & n->held_backends & netconf_bit(family))
+	if (n->held & n->held_backends & netconf_bit(family)) {
+		w = begin(n, family, NFT_TABLE_HELD);
 		nft_put_backends(&w, replace, list, n_list);
-	return commit(n, &w);
+		r = commit(n, &w);
+	}
+	w = begin(n, family, NFT_TABLE);
+	nft_put_backends(&w, replace, list, n_list);
+	return commit(n, &w) ?: r;
 }
 
 int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports)

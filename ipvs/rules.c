@@ -110,8 +110,13 @@ static struct rules wanted_rules(const struct rules_options *o, const struct cha
 	struct rules r = {.family = o->family};
 
 	if (c->reroutes) {
-		snprintf(r.jump, sizeof(r.jump), "-p udp -m ipvs --ipvs -j %s", c->name);
-		add(&r, "-j MARK --set-xmark 0x%x/0x0", o->mark);
+		/* An encrypted packet passes again. With a new route, it would miss further transforms. */
+		const char *protocols[] = {
+			"tcp", "udp", o->family == AF_INET6 ? "ipv6-icmp" : "icmp"};
+
+		snprintf(r.jump, sizeof(r.jump), "-m ipvs --ipvs -j %s", c->name);
+		for (size_t i = 0; i < N(protocols); i++)
+			add(&r, "-p %s -j MARK --set-xmark 0x%x/0x0", protocols[i], o->mark);
 		return r;
 	}
 	if (c->only_vips)
@@ -143,7 +148,7 @@ struct found {
 	size_t n_rules;
 	size_t n_jumps;  /* from the parent */
 	bool first;      /* one of them is the parent's first rule */
-	size_t n_plain;  /* jumps without the wanted condition, as version 0.1.0 made them */
+	size_t n_plain;  /* jumps with another condition; see plain_condition() */
 	size_t n_parent; /* rules of the parent seen so far */
 };
 
@@ -167,13 +172,20 @@ static bool line_is(const char *line, const char *text)
 	return strlen(text) == n && strncmp(line, text, n) == 0;
 }
 
+/* The condition of the jumps that saved rules may have. A second jump to a chain that flips the mark would undo the
+ * first. */
+static const char *plain_condition(const struct chain *c)
+{
+	return c->reroutes ? "-p udp -m ipvs --ipvs " : "";
+}
+
 static void read_line(
 	const struct chain *c, const struct rules *want, const char *line, struct found *f)
 {
 	char plain[64], declaration[64], buffer[RULE_MAX];
 	const char *rest;
 
-	snprintf(plain, sizeof(plain), "-j %s", c->name);
+	snprintf(plain, sizeof(plain), "%s-j %s", plain_condition(c), c->name);
 	snprintf(declaration, sizeof(declaration), ":%s ", c->name);
 	if (strncmp(line, declaration, strlen(declaration)) == 0)
 		f->declared = true;
@@ -291,7 +303,7 @@ static void delete_jumps(
 	for (size_t i = 0; i < f->n_jumps; i++)
 		fprintf(out, "-D %s %s\n", c->parent, want->jump);
 	for (size_t i = 0; i < f->n_plain; i++)
-		fprintf(out, "-D %s -j %s\n", c->parent, c->name);
+		fprintf(out, "-D %s %s-j %s\n", c->parent, plain_condition(c), c->name);
 }
 
 static void write_chain(

@@ -11,7 +11,7 @@
  *   nat POSTROUTING  what was marked leaves with the node's address
  *   filter INPUT     a packet to a VIP's address on a port that no VIP has: rejected at once;
  *                    one to a VIP from an internal network of containers: dropped
- *   raw OUTPUT       only with `reroute`: a datagram that IPVS sends has its mark changed,
+ *   raw OUTPUT       only with `reroute`: a packet that IPVS sends has its mark changed,
  *   mangle OUTPUT    and changed back, so that the kernel routes it again and applies IPsec policies
  *
  * Of these rules only those of masquerading make the kernel track connections. While nothing does, no packet

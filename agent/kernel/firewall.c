@@ -26,7 +26,7 @@ struct firewall {
 	uint8_t family;          /* of the check under way; AF_UNSPEC: none */
 	bool removing;
 	unsigned int masquerade, masquerade_next; /* families: of the last check; of the next */
-	bool reroute, reroute_next, has_tried_reroute;
+	bool reroute, reroute_next;
 	bool has_docker, has_new_links;
 	/* What the rules of IPv4 and IPv6 were last written for, or found with. */
 	struct extras {
@@ -51,7 +51,6 @@ static void finished(struct firewall *f)
 {
 	f->family = AF_UNSPEC;
 	f->was_there |= !f->error;
-	f->has_tried_reroute = f->reroute;
 	if (f->last_error && !f->error)
 		log_notice("firewall: the rules are complete again");
 	free(f->last_error);
@@ -242,11 +241,6 @@ void firewall_set_masquerade(struct firewall *f, unsigned int families)
 void firewall_set_reroute(struct firewall *f, bool on)
 {
 	f->reroute_next = on;
-}
-
-bool firewall_awaits_reroute(const struct firewall *f)
-{
-	return f->reroute_next && !f->has_tried_reroute;
 }
 
 /* Nothing reports Docker's rules in legacy iptables. But they are there before a container gets its interface. */

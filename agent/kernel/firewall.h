@@ -45,8 +45,6 @@ struct firewall *firewall_free(struct firewall *f); /* takes NULL; returns NULL 
 void firewall_set_masquerade(struct firewall *f, unsigned int families);
 /* Whether the next checks write the rules for IPsec (rules.h). */
 void firewall_set_reroute(struct firewall *f, bool on);
-/* Whether those are wanted, and no check has tried to write them yet. */
-bool firewall_awaits_reroute(const struct firewall *f);
 /* An interface has come or changed. If it may be an internal network's, that takes another check. */
 void firewall_note_links(struct firewall *f);
 /* Whether the next checks remove the rules instead. */

@@ -74,7 +74,6 @@ struct forwarding {
 	struct namespaces *namespaces; /* NULL: the operator wants none */
 	bool surrounded;               /* link, sets and rules were made: VIPs may appear */
 	struct ipsec ipsec;
-	bool awaits_reroute;           /* the first UDP VIP waits for the rules that apply IPsec policies */
 	bool paused;                   /* by a flush: nothing is programmed */
 	bool has_resumed;              /* see ruleset_resume() */
 	bool stopping;                 /* the last audits end while the rest is freed */

@@ -10,7 +10,8 @@
 
 static void note_policy(void *found, const struct xfrm_policy *p)
 {
-	if ((p->transforms || p->blocks) && (!p->protocol || p->protocol == IPPROTO_UDP))
+	if ((p->transforms || p->blocks) &&
+		(!p->protocol || p->protocol == IPPROTO_TCP || p->protocol == IPPROTO_UDP))
 		*(bool *)found = true;
 }
 
@@ -34,7 +35,7 @@ static int on_report(sd_event_source *s, int fd, uint32_t events, void *userdata
 	return 0;
 }
 
-static void watch(struct ipsec *i)
+void ipsec_watch(struct ipsec *i)
 {
 	int fd = xfrm_watch();
 
@@ -48,14 +49,9 @@ static void watch(struct ipsec *i)
 	}
 }
 
-void ipsec_check(struct ipsec *i, bool has_udp)
+void ipsec_check(struct ipsec *i)
 {
-	if (!has_udp)
-		ipsec_done(i);
-	else if (!i->has_udp)
-		watch(i);
-	i->has_udp = has_udp;
-	i->applies = has_udp && has_policy();
+	i->applies = has_policy();
 }
 
 void ipsec_done(struct ipsec *i)

@@ -52,10 +52,9 @@ void ruleset_resume(struct ruleset *r);
 
 /* Sets the address families (NETCONF_*) whose rules masquerade from the next check on. */
 void ruleset_set_masquerade(struct ruleset *r, unsigned int families);
-/* Sets whether datagrams to VIPs are routed again, so that IPsec policies apply. With nftables, that is so when it
- * returns. With iptables it takes another check, and until its end ruleset_awaits_reroute() is true. */
+/* Sets whether packets to VIPs are routed again, so that IPsec policies apply. With nftables, that is so when it
+ * returns. With iptables it takes another check. */
 void ruleset_set_reroute(struct ruleset *r, bool on);
-bool ruleset_awaits_reroute(const struct ruleset *r);
 /* Call this when an interface has come or changed: it may be the bridge of an internal network (ipvs/bridges.h). */
 void ruleset_note_links(struct ruleset *r);
 /* Returns whether the wanted rules have changed, so that another check is needed. */

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""IPsec policies and routing rules, which IPVS does not follow, and the remedies of docs/reference/limits.md."""
+"""IPsec policies and routing rules, which IPVS itself does not follow, and the remedies of docs/reference/limits.md."""
 import re
 import socket
 
 import pytest
 from administrator import Administrator
-from cluster import HELLOWORLD, REPO, Cluster, ip, wait_until
+from cluster import HELLOWORLD, REPO, Cluster, has_iptables, ip, wait_until
 from namespace import inside
 from problems import ids, listed
 from routed import Routed
@@ -58,6 +58,10 @@ def test_a_rule_by_source(sites):
     assert not works(client)
     app.run("ip route del default")
     assert found(app) == {"source-rule"}
+    if has_iptables():
+        app.run("ip route add default via 10.0.9.1; ip xfrm policy add dst 10.7.0.1 dir out action block")
+        wait_until(lambda: works(client) and not found(app), "the rules for IPsec also follow the routing rule")
+        app.run("ip xfrm policy flush")
     ip([ROUTE], app.netns)
     assert not found(app)
     wait_until(lambda: works(client), "the name works")
@@ -74,8 +78,12 @@ def test_ipsec(sites, mode):
             ip([f"xfrm state add {ends} proto esp spi {spi} mode {mode} enc aes {'k' * 16} auth sha256 {'a' * 32}",
                 f"xfrm policy add {ends} dir {'out' if one is node else 'in'} tmpl {esp}"], node.netns)
     client, server, said = set_up(app, web)
-    all_name(client, said, "IPsec policy")
-    assert app.status()["verdict"] == "problem" and not works(client)
+    if has_iptables():
+        wait_until(lambda: works(client), "the name works with vipd's rules")
+        assert not found(app) and "IPsec" not in said
+    else:
+        all_name(client, said, "IPsec policy")
+        assert app.status()["verdict"] == "problem" and not works(client)
 
     ip([TUNNEL, TUNNEL_ADDRESS], app.netns)
     ip([re.sub(r"(\S+) (remote|peer) (\S+)", r"\3 \2 \1", line) for line in (TUNNEL, TUNNEL_ADDRESS)], web.netns)
@@ -103,29 +111,32 @@ def pair():
         yield cluster.nodes
 
 
-def test_only_what_changes_the_way_to_a_node_is_named(pair):
+def test_only_a_policy_for_the_way_to_a_node_is_named(pair):
     one, two = pair
 
     def policy(selector, more=""):
         """Without a state it lets the packets pass, so the nodes stay up."""
         return f"ip xfrm policy add {selector} dir out priority 9 {more} tmpl proto esp level use"
 
-    to_two = f"src 10.0.0.0/24 dst {two.address}"
+    to_two = f"src ::/0 dst {two.address6}"
     for command, is_named in (
+            (policy(f"src 10.0.0.0/24 dst {two.address}"), not has_iptables()),
             (policy(to_two), True),
             (policy(f"{to_two} proto udp"), True),
-            (policy(f"src ::/0 dst {two.address6}"), True),
-            (policy("src 10.0.0.0/24 dst 10.7.0.0/16"), False),
-            (policy("src 10.7.0.0/16 dst 10.0.0.0/24"), False),
+            (policy("src ::/0 dst fd07::/16"), False),
+            (policy("src fd07::/16 dst ::/0"), False),
             (policy(f"{to_two} proto 47"), False),
             (policy(f"{to_two} proto udp dport 4789"), False),
             (policy(to_two, "mark 7"), False),
             (policy(to_two, "if_id 7"), False),
-            (policy(to_two) + "; ip xfrm policy add src 10.0.0.0/8 dst 10.0.0.0/8 dir out priority 1", False)):
+            (policy(to_two) + "; ip xfrm policy add src ::/0 dst ::/0 dir out priority 1", False)):
         one.run(command)
         assert found(one) == ({"ipsec-bypassed"} if is_named else set()), command
         one.run("ip xfrm policy flush")
 
+
+def test_only_a_rule_that_changes_the_way_to_a_node_is_named(pair):
+    one, two = pair
     wg_quick = ["route add default dev eth0 table 51820", "rule add not fwmark 51820 lookup 51820",
                 "rule add lookup main suppress_prefixlength 0"]
     tailscale = [f"route add {two.address} via {two.address} table 52", "rule add priority 5270 lookup 52",

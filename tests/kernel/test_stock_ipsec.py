@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Datagrams to a VIP follow IPsec policies, which IPVS ignores. Only a host with a policy and a UDP VIP has rules for
-that. IPv6 has a policy but no key here, so its datagrams must not leave at all."""
+"""Packets to a VIP follow IPsec policies, which IPVS ignores. Only a host with a policy has rules for that. IPv6 has a
+policy but no key here, so its packets must not leave at all."""
+import concurrent.futures
 import contextlib
 import signal
 import socket
 
 import pytest
-from cluster import endpoint, ip, wait_until
+from cluster import PATIENCE, endpoint, ip, wait_until
 from namespace import inside
 from nat_paths import BOX, box_on
 from paper import Backend, Paper
@@ -33,9 +34,9 @@ class World(contextlib.ExitStack):
         self.tap = self.socket(self.node, socket.AF_PACKET, socket.SOCK_RAW)
         self.tap.bind(("eth0", ETH_P_ALL))
 
-    def socket(self, host, family, kind):
+    def socket(self, host, family, kind, protocol=0):
         with inside(host.netns):
-            return self.enter_context(socket.socket(family, kind | socket.SOCK_NONBLOCK))
+            return self.enter_context(socket.socket(family, kind | socket.SOCK_NONBLOCK, protocol))
 
     def start(self, by="nftables", **options):
         options = self.paper.options | {"audit_interval": "1h"} | options
@@ -61,6 +62,55 @@ class World(contextlib.ExitStack):
                 f"xfrm policy add src {source or self.node.address} dst {self.far.address} proto udp dport {PORT} "
                 f"dir {direction} tmpl {ends} proto esp mode {mode}"], host.netns)
         ip([f"xfrm policy add dst {self.far.address6} proto udp dir out {mark} tmpl proto esp"], self.node.netns)
+
+    def encrypt_all(self, mode):
+        """As an IKE daemon does it: in transport mode, each key is bound to the two addresses."""
+        for host in self.node, self.far:
+            for spi, (one, other) in enumerate([(self.node, self.far), (self.far, self.node)], 256):
+                ends = f"src {one.address} dst {other.address}"
+                ways = ["out"] if one is host else ["in"] + ["fwd"] * (mode == "tunnel")
+                ip([f"xfrm state add {ends} proto esp spi {spi} mode {mode} enc aes {'k' * 16} auth sha256 {'a' * 32}"
+                    + f" sel {ends}" * (mode == "transport"),
+                    *(f"xfrm policy add {ends} dir {way} tmpl {ends} proto esp mode {mode}" for way in ways)],
+                   host.netns)
+        ip([f"xfrm policy add dst {self.far.address6} proto tcp dir out tmpl proto esp"], self.node.netns)
+
+    def clear_packets(self):
+        """What the node has sent to the backend's host since the last call, other than ESP."""
+        far4, packets = socket.inet_aton(self.far.address), []
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                p = self.tap.recv(100)
+                if p[12:14] == b"\x08\x00" and p[30:34] == far4 and p[23] != socket.IPPROTO_ESP:
+                    packets.append(p)
+                if p[12:14] == b"\x86\xdd" and p[20] == socket.IPPROTO_TCP:
+                    packets.append(p)
+        return packets
+
+    def offer_tcp(self):
+        """Returns the backend's listener."""
+        self.paper.set_app("/six", {"VIP_0": endpoint(VIP6, 80)},
+                           [Backend(self.far.address, 80, address6=self.far.address6)])
+        self.paper.write()
+        listener = self.socket(self.far, socket.AF_INET6, socket.SOCK_STREAM)
+        listener.settimeout(PATIENCE)
+        listener.bind(("::", 80))
+        listener.listen()
+        return listener
+
+    def assert_tcp_is_encrypted(self, listener, host=None, size=100_000):
+        self.socket(host or self.node, socket.AF_INET6, socket.SOCK_STREAM).connect_ex((VIP6, 80))
+        client = self.socket(host or self.node, socket.AF_INET, socket.SOCK_STREAM)
+        client.settimeout(PATIENCE)
+        client.connect((VIP, 80))
+        server = self.enter_context(listener.accept()[0])
+        server.settimeout(PATIENCE)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for sender, receiver in (client, server), (server, client):
+                pool.submit(sender.sendall, bytes(size))
+                with receiver.makefile("rb") as stream:
+                    assert stream.read(size) == bytes(size)
+        assert not self.clear_packets()
 
     def has_rules(self):
         tables = own_tables(self.node)
@@ -115,10 +165,10 @@ def test_a_policy_that_comes_later_applies_without_an_audit(world, by, mode):
 
 
 @pytest.mark.parametrize("by", ["nftables", "iptables"])
-def test_the_rules_come_before_the_first_udp_vip_and_go_with_the_policy(world, by):
+def test_the_rules_come_before_the_first_vip_and_go_with_the_policy(world, by):
     world.encrypt()
     world.start(by, audit_interval="1s")
-    assert not world.has_rules()
+    assert world.has_rules()
     world.offer()
     wait_until(lambda: world.send() or count_secrets(world.server), "a datagram arrives", 20, 0.002)
     world.assert_encrypted()
@@ -150,3 +200,52 @@ def test_from_a_container(world, masquerade):
         world.start(masquerade=masquerade)
         world.wait_offered()
         world.assert_encrypted(box)
+
+
+@pytest.mark.parametrize("mode, masquerade", [("transport", "auto"), ("tunnel", "yes"),
+                                              pytest.param("transport", "yes", marks=pytest.mark.long),
+                                              pytest.param("tunnel", "auto", marks=pytest.mark.long)])
+def test_connections_are_encrypted_and_get_their_answers(world, mode, masquerade):
+    """With `masquerade = yes` the VIPs are protected. The datagram's answer needs several packets."""
+    world.encrypt_all(mode)
+    world.offer()
+    listener = world.offer_tcp()
+    world.start(masquerade=masquerade)
+    wait_until(lambda: len(world.node.services()) == 4 and world.node.status()["kernel"]["in_sync"], "all VIPs work")
+    world.assert_tcp_is_encrypted(listener)
+
+    world.server.settimeout(PATIENCE)
+    with world.socket(world.node, socket.AF_INET, socket.SOCK_DGRAM) as client:
+        client.settimeout(PATIENCE)
+        client.connect((VIP, PORT))
+        client.send(SECRET)
+        sender = world.server.recvfrom(99)[1]
+        world.server.sendto(bytes(4000), sender)
+        assert client.recv(5000) == bytes(4000)
+    # The client has gone, and its kernel quotes the next answer in an error.
+    errors = world.socket(world.far, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
+    world.server.sendto(SECRET, sender)
+    wait_until(lambda: count_secrets(errors), "the backend's host gets the error")
+    assert not world.clear_packets()
+
+    with box_on(world.node, "") as box:
+        wait_until(lambda: world.node.status()["firewall"]["masquerade6"], "containers are masqueraded")
+        world.assert_tcp_is_encrypted(listener, box)
+    world.node.run("nft -c -f -", input=own_tables(world.node)["ip vipd"].replace("vipd", "saved", 1))
+
+
+@pytest.mark.parametrize("by", ["nftables", "iptables"])
+def test_no_connection_begins_unencrypted(world, by):
+    """With nftables, the firewall is flushed while vipd is held up."""
+    world.encrypt_all("transport")
+    world.offer_tcp()
+    world.start(by)
+    world.wait_offered()
+    if by == "nftables":
+        world.node.vipd.send(signal.SIGSTOP)
+        world.node.run("nft flush ruleset")
+    for family, vip in (socket.AF_INET, VIP), (socket.AF_INET6, VIP6):
+        world.socket(world.node, family, socket.SOCK_STREAM).connect_ex((vip, 80))
+    wait_until(lambda: "SYN-RECV" in world.far.run("ss -Htan").stdout, "the first packet arrives")
+    assert not world.clear_packets()
+    world.node.vipd.send(signal.SIGCONT)

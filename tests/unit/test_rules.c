@@ -178,25 +178,39 @@ static void test_rules_of_others(void **state)
 					"-A PREROUTING -p tcp --syn -j CT --notrack\n"));
 }
 
-#define REROUTE                                                                         \
-	"*mangle\n:VIPD-REROUTE - [0:0]\n-A OUTPUT -p udp -m ipvs --ipvs -j VIPD-REROUTE\n" \
-	"-A VIPD-REROUTE -j MARK --set-xmark 0x100000/0x0\nCOMMIT\n"                    \
-	"*raw\n:VIPD-FLIP - [0:0]\n-A OUTPUT -p udp -m ipvs --ipvs -j VIPD-FLIP\n"      \
-	"-A VIPD-FLIP -j MARK --set-xmark 0x100000/0x0\nCOMMIT\n"
+#define FLIPS(table, chain, condition)                                                \
+	"*" table "\n:" chain " - [0:0]\n-A OUTPUT " condition " -j " chain "\n-A " chain \
+	" -p tcp -j MARK --set-xmark 0x100000/0x0\n-A " chain                         \
+	" -p udp -j MARK --set-xmark 0x100000/0x0\n-A " chain                         \
+	" -p icmp -j MARK --set-xmark 0x100000/0x0\nCOMMIT\n"
+#define REROUTE_IF(condition) \
+	FLIPS("mangle", "VIPD-REROUTE", condition) FLIPS("raw", "VIPD-FLIP", condition)
+#define REROUTE REROUTE_IF("-m ipvs --ipvs")
 
 static void test_the_rules_for_ipsec_come_and_go(void **state)
 {
 	const struct rules_options reroute = {AF_INET, true, 0x100000, .reroute = true};
 	char *come = script(&reroute, FILTER NAT), *go = script(&options, FILTER NAT REROUTE);
 
-	assert_non_null(strstr(come, "-I OUTPUT 1 -p udp -m ipvs --ipvs -j VIPD-FLIP\n"));
-	assert_non_null(strstr(come, "-I OUTPUT 1 -p udp -m ipvs --ipvs -j VIPD-REROUTE\n"));
+	assert_non_null(strstr(come, "-I OUTPUT 1 -m ipvs --ipvs -j VIPD-FLIP\n"));
+	assert_non_null(strstr(come, "-I OUTPUT 1 -m ipvs --ipvs -j VIPD-REROUTE\n"));
 	assert_null(script(&reroute, FILTER NAT REROUTE));
 	assert_non_null(strstr(go, "-X VIPD-FLIP\n"));
 	assert_non_null(strstr(go, "-X VIPD-REROUTE\n"));
 	assert_null(strstr(go, "VIPD-INPUT"));
 	free(come);
 	free(go);
+}
+
+static void test_a_jump_for_udp_alone_is_replaced(void **state)
+{
+	const struct rules_options reroute = {AF_INET, true, 0x100000, .reroute = true};
+	char *text = script(&reroute, FILTER NAT REROUTE_IF("-p udp -m ipvs --ipvs"));
+
+	assert_non_null(strstr(text, "-D OUTPUT -p udp -m ipvs --ipvs -j VIPD-FLIP\n"
+				     "-I OUTPUT 1 -m ipvs --ipvs -j VIPD-FLIP\n"));
+	assert_non_null(strstr(text, "-D OUTPUT -p udp -m ipvs --ipvs -j VIPD-REROUTE\n"));
+	free(text);
 }
 
 /* The loopback interface stands in for a bridge, because only one that exists counts. */
@@ -237,6 +251,7 @@ int main(void)
 		cmocka_unit_test(test_a_table_that_cannot_be_printed_is_left_alone),
 		cmocka_unit_test(test_rules_of_others),
 		cmocka_unit_test(test_the_rules_for_ipsec_come_and_go),
+		cmocka_unit_test(test_a_jump_for_udp_alone_is_replaced),
 		cmocka_unit_test(test_internal_networks),
 	};
 
