@@ -52,7 +52,8 @@ ROUTES = ["/", "/metrics", "/v1/status", "/v1/table", "/v1/table?fresh=1", "/v1/
           "/v1/drains", "/v1/diff", "/v1/namespaces", "/v1/pools", "/v1/prometheus",
           "/v1/why?q=primary.vip.internal", "/v1/renewal?host=renewed.example.com",
           "/v1/prometheus?vip=plain.vip.internal:80&once=1", "/v1/primaries",
-          "/v1/primaries?q=primary.vip.internal", "/v1/timeline", "/v1/top?once=1"]
+          "/v1/primaries?q=primary.vip.internal", "/v1/timeline", "/v1/top?once=1",
+          "/v1/clients?address=1.2.3.4&port=80&protocol=tcp", "/v1/gone?q=nothing"]
 COMMANDS = ["status", "vips", "vip web.marathon", "backends", "backends 10.0.0.11", "tasks",
             "watch --once --last=1000", "events", "top --once", "dashboard", "why web.marathon", "why bad",
             "members", "links", "graph", "namespaces", "diff", "pool list", "pool show lb", "pool status lb",
@@ -200,6 +201,28 @@ def primaries(node):
             for name in node.api("/v1/primaries")}
 
 
+def checks_of_servers(node):
+    """{address: what its check says} for the only name with a primary."""
+    return {s["address"]: s["check"] for name in node.api("/v1/primaries") for s in name["servers"]}
+
+
+def instances(node):
+    """{VIP and address: {backend: its health, and its weight if it is in the kernel}}"""
+    return {f"{v['vip']} {v['address']}": {
+        f"{b['address']} {b['port']}": [b["health"], b["kernel_weight"] if b["in_kernel"] else None]
+        for b in v["backends"]} for v in node.api("/v1/table")}
+
+
+def add_public_link(node):
+    node.run("ip link add pub0 up type dummy && ip address add 198.51.100.1/24 dev pub0 && "
+             "ip route replace default via 198.51.100.2")
+
+
+def closed_ports(node):
+    """The IPv4 ports of containers that the node's rules close at its public link."""
+    return re.findall(r"\w+ \. \d+", node.run("nft list table ip vipd-ports", check=False).stdout)
+
+
 def backends_by_vip(node, word):
     """Of the VIPs that have this word in their names."""
     return {v["vip"]: sorted(f"{b['address']}:{b['port']}" for b in v["backends"])
@@ -210,8 +233,11 @@ def resolve(node, name):
     return node.run(["dig", "+short", "+time=1", "+tries=1", "@127.0.0.61", name]).stdout.split()
 
 
-def listen(node, port=PORT):
-    node.spawn(f"listener-{node.name}", [sys.executable, "-S", "-c", LISTENER.replace(str(PORT), str(port))])
+def listen(node, port=PORT, address6=None):
+    code = LISTENER.replace(str(PORT), str(port))
+    if address6:
+        code = code.replace(f"'', {port})", f"'{address6}', {port}), family=socket.AF_INET6, dualstack_ipv6=True")
+    return node.spawn(f"listener-{node.name}", [sys.executable, "-S", "-c", code])
 
 
 def section(name, lines):
@@ -226,6 +252,33 @@ def offer_from(node, folder, text):
     command = node.vipd_command
     node.vipd_command = lambda **options: ["env", f"--chdir={folder}", *command(**options)]
     return {"services_dir": "/proc/self/cwd/services"}
+
+
+class Database:
+    """A node that offers a database with vipd's check of PostgreSQL. A script stands in for psql."""
+
+    def __init__(self, node):
+        self.node, self.folder = node, node.cluster.dir / f"folder-{node.name}"
+        self.options = offer_from(node, self.folder, section("db", "primary = yes\ncheck = postgres"))
+        (self.folder / "psql").write_text(f"#!/bin/sh\ncat {self.folder}/reply\n")
+        (self.folder / "psql").chmod(0o755)
+        listen(node)
+
+    def say(self, role, position, run=1):
+        (self.folder / "new").write_text(f"system=4711\nwal_position:{position},{run}|{role}\n")
+        (self.folder / "new").rename(self.folder / "reply")
+
+    def start_vipd(self, **options):
+        """The check has a PATH of its own, and prefers Debian's psql."""
+        script = ('mount --bind "$0" /usr/local/sbin && '
+                  '{ [ ! -d /usr/lib/postgresql ] || mount -t tmpfs none /usr/lib/postgresql; } && exec "$@"')
+        self.node.start_vipd(under=["unshare", "--mount", "sh", "-c", script, self.folder], **self.options, **options)
+
+
+def without_tasks(cluster):
+    """The options of nodes that have only services."""
+    return {"kernel": "none", "masters": None, "offers_dir": "", "key_file": cluster.new_key(),
+            "contacts": ",".join(node.address for node in cluster.nodes)}
 
 
 class Survey:
@@ -252,6 +305,7 @@ class Survey:
         self.exit_statuses()
         self.forget_node()
         self.drain_and_forget_silent_node()
+        self.forget_name()
         self.set_up_host()
         self.say_goodbye()
         return self.lines
@@ -290,7 +344,8 @@ class Survey:
         self.lines.update(f"port GET {path}" for path, status in zip(ROUTES, statuses) if status == "200")
 
     def exit_statuses(self):
-        for command in "no-such-command", "vip", "vip 1.2.3.1:1", "why 1.2.3.1:1", "tasks", "version", "members":
+        for command in ("no-such-command", "vip", "vip 1.2.3.1:1", "why 1.2.3.1:1", "tasks", "version", "members",
+                        "wait", "wait :1 --timeout=1s"):
             status = self.follower.vipctl(*command.split(), json=False, check=False).returncode
             self.lines.add(f"exit vipctl {command}: {status}")
         status = self.victim.vipctl("status", json=False, check=False).returncode
@@ -354,6 +409,7 @@ class Survey:
         self.vipctl(node, "table", f"--state={self.cluster.dir}/tasks.json")
         self.vipctl(node, f"offer own:{PORT}", f"--dir={self.cluster.dir}/offers")
         wait_until(lambda: "own.vip.internal" in request(node, "GET", "/v1/table")[1], "the offer is a VIP")
+        self.vipctl(node, f"wait :{PORT} --timeout=1s")
         self.route(node, "POST", f"/v1/drain?q=10.0.0.11:{PORT}&for=3600&force=1")
         self.vipctl(node, f"drain {node.address}:{PORT}")
         wait_until(lambda: len(self.follower.api("/v1/drains")) == 2, "all know the drains")
@@ -434,6 +490,13 @@ class Survey:
         self.route(node, "GET", "/v1/drains")
         self.vipctl(node, f"undrain {address}")
         self.route(node, "POST", f"/v1/forget?q={address}&force=1")
+
+    def forget_name(self):
+        """Its last offer has gone with the forgotten node."""
+        node = self.publisher
+        wait_until(lambda: json.loads(self.route(node, "GET", "/v1/gone?q=own"))["name"], "the name has gone")
+        self.route(node, "POST", "/v1/gone?q=own")
+        self.vipctl(node, "forget own.vip.internal")
 
     def say_goodbye(self):
         """On the node that is cut off and forgotten, so that nothing changes for the others."""

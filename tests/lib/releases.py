@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import shutil
+import struct
 import tempfile
 import time
 
@@ -20,15 +21,22 @@ WITH_KERNEL = [release for release in RELEASES if (release / "kernel").exists()]
 WITH_CRASH = [release for release in RELEASES if (release / "crash").exists()]
 # Those that store format 6. Their folder `tasks` has the boots in which a node first saw its tasks.
 WITH_TASKS = [release for release in RELEASES if (release / "tasks").exists()]
+# Those that store format 7. They have the folders `database`, `instances` and `peers`.
+WITH_POSITIONS = [release for release in RELEASES if (release / "database").exists()]
 # The vipd of the last release, which tests/lib/build_old has built.
 LAST_VIPD = os.environ.get("VIPD_OLD")
 
 NO_BOOT = "0" * 32
-# The memories of services and tasks. They have a boot id, and a checksum in their first line.
-MEMORIES = "own-services", "known-services", "own-tasks"
+# vipd remembers an offer with the path of its file. After offers.offer_from(), this path is the same in every run.
+OFFERS_DIR = "/proc/self/cwd/offers"
+# The memories of services, tasks and ports. They have a boot id.
+MEMORIES = "own-services", "known-services", "own-tasks", "closed-ports"
+# These have a checksum in their first line.
+WITH_CHECKSUM = *MEMORIES, "gone-names"
 # The times in each file after which vipd drops something by design, in seconds since 1970.
 EXPIRING = {"known-services": r"^(boot \w+ |node \w+ \d+ \d+ )(\d{10})\b",
-            "documents": r"^(\w{16} \w+ \d+ )(\d{10})\b", "acme/holds": r"^(\w+ )(\d{10})\b"}
+            "documents": r"^(\w{16} \w+ \d+ |)(\d{10})\b", "acme/holds": r"^(\w+ )(\d{10})\b",
+            "gone-names": r"^()(\d{10})\b"}
 
 
 def boot_id():
@@ -41,6 +49,13 @@ def checksum(text):
     for byte in text.encode("latin-1"):
         value = (value ^ byte) * 0x100000001b3 % 2**64
     return f"{value:016x}"
+
+
+def stamp(file):
+    """The number by which vipd knows a unit's offer, in OFFERS_DIR. A copy has another one."""
+    status = file.stat()
+    facts = struct.pack("3Q", status.st_ino, *divmod(status.st_mtime_ns, 10**9))
+    return checksum(f"{OFFERS_DIR}/{file.name}" + facts.decode("latin-1"))
 
 
 def document_checksums(text):
@@ -70,7 +85,7 @@ def substitute_changes(file, before, after, pattern, replacement):
 def substitute(file, pattern, replacement):
     """As re.sub() for each line. What has a checksum must have the right one before, and has it afterwards."""
     head, _, text = file.read_bytes().decode("latin-1").partition("\n")
-    if file.name in MEMORIES:
+    if file.name in WITH_CHECKSUM:
         assert head.endswith(checksum(text)), f"{file} is damaged"
         before, text = text, re.sub(pattern, replacement, text, flags=re.M)
         if (changes := file.with_suffix(".changes")).exists():
