@@ -8,8 +8,8 @@ import time
 
 import offers
 import pytest
-from cluster import wait_until
-from releases import NO_BOOT, RELEASES, WITH_CRASH, WITH_KERNEL, boot_id, restore, shown, substitute
+from cluster import has_iptables, wait_until
+from releases import NO_BOOT, RELEASES, WITH_CRASH, WITH_KERNEL, WITH_POSITIONS, boot_id, restore, shown, substitute
 
 CLIENT = """
 import signal, socket, sys
@@ -88,3 +88,16 @@ def test_former_vips(cluster, release):
     node, said = start_with_kernel_record(cluster, release)
     assert said["former"] == [offers.FORMER_ADDRESS]
     wait_until(lambda: offers.barriers(node) == said["former"], "the address is unreachable again")
+
+
+@pytest.mark.skipif(not has_iptables(), reason="this kernel has no NAT")
+@pytest.mark.parametrize("release", WITH_POSITIONS, ids=lambda release: release.name)
+def test_closed_ports(own_cluster, release):
+    """The kernel has no rules yet, and Docker is away."""
+    node, said = own_cluster.master, shown(release / "kernel")["closed"]
+    assert said == ["tcp . 20001"]
+    shutil.copyfile(release / "kernel" / "closed-ports", node.dir / "closed-ports")
+    substitute(node.dir / "closed-ports", NO_BOOT, boot_id())
+    offers.add_public_link(node)
+    node.start_vipd(masters=None, services_dir=node.dir, docker=node.dir / "away")
+    wait_until(lambda: offers.closed_ports(node) == said, "the port is closed again")

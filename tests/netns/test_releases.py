@@ -5,6 +5,7 @@ import base64
 import hashlib
 import json
 import re
+import shutil
 import subprocess
 import urllib.parse
 
@@ -12,25 +13,20 @@ import offers
 import pytest
 from cluster import REPO, VIPD, wait_until
 from public import make_autocert, start_haproxy
-from releases import (LAST, NO_BOOT, RECORDS, RELEASES, WITH_CRASH, WITH_TASKS, boot_id, restore, services, shown,
-                      substitute)
+from releases import (LAST, NO_BOOT, OFFERS_DIR, RECORDS, RELEASES, WITH_CRASH, WITH_POSITIONS, WITH_TASKS, boot_id,
+                      restore, services, shown, stamp, substitute)
 
 # It stores only format 1.
 FIRST = "a9a2985"
 LATER = [release for release in RELEASES if release.name != FIRST]
 # Those that store format 3.
 WITH_MEMORIES = [release for release in RELEASES if "services" in shown(release)]
-# What the changelog names as changed or removed since the last release. The next record empties both.
-NEW_DEFAULTS = {"close_public": "yes", "publisher_timeout": "6s"}
-REMOVED = [
-    r"option vipd --keep-sockets=",
-    r"json .*\.(mend|older_vipd|not_obeying|cannot_forget|source_findings|severed_by_peer)\b",
-    r"json \S+ (/v1/)?why\b.* \[\]\.(verdict|steps\[\]\.(stage|mark))\b",
-    r"json \S+ (/v1/)?tasks \.(seen|with_vips|version|tasks_skipped|labels_rejected|source|publisher)\b",
-    # These are missing only where vipd manages no rules or no namespaces, as on the nodes of the survey.
-    r"json \S+ (/v1/)?status \.firewall\.(ok|checks|writes|repairs)\b",
-    r"json \S+ (/v1/)?status \.namespaces\."
-    r"(registered|visits|audits|steps|repairs|removed|busy|busy_for|oldest_visit)\b"]
+# As a position in a record, it says that the primary has written past data that it lacks.
+DIVERGED = 2**64 - 1
+# What the changelog names as changed or removed since the last release. REMOVED has patterns for lines of
+# offers.txt. The next record empties both.
+NEW_DEFAULTS = {}
+REMOVED = []
 
 
 def each(releases):
@@ -44,7 +40,7 @@ def recorded_settings(release):
 @pytest.mark.quick
 def test_nothing_is_gone(own_cluster):
     lines = (LAST / "offers.txt").read_text().splitlines()
-    promised = {line for line in lines if not re.match("|".join(REMOVED), line)}
+    promised = {line for line in lines if not any(re.match(pattern, line) for pattern in REMOVED)}
     if gone := sorted(promised - offers.Survey(own_cluster).run()):
         pytest.fail("this build lacks what the last release had:\n" + "\n".join(gone), pytrace=False)
 
@@ -163,6 +159,10 @@ def test_memories_of_services(own_cluster, release):
     """Only the memories have them: the other node runs no vipd, Docker is away, and each section has a mistake."""
     node, other, folder = own_cluster.master, own_cluster.nodes[0], own_cluster.dir / "folder"
     stored, wanted = restore(release, own_cluster), shown(release)["services"]
+    if release in WITH_POSITIONS:  # The memory also says that Docker has chosen the other node's port.
+        [(_, remote)] = (backends for vip, backends in wanted.items() if " tagged." in vip)
+        remote["origin"] += (": its node's vipd does not answer, so once it has closed, "
+                             "its port may be another service's")
     names = {vip.split()[1].partition(".")[0] for vip in wanted} - {"tagged", "offered"}
     options = offers.offer_from(node, folder, "".join(offers.section(name, "weight = heavy") for name in names))
     (folder / "primary").touch()
@@ -204,6 +204,145 @@ def test_forgotten_nodes(cluster, alone, release):
     wait_until(lambda: offers.request(node, "POST", f"/v1/forget?q={gone.address}")[0] == 200, "it is forgotten")
     wait_until(lambda: len(forgotten()) == 2, "vipd stores both")
     assert before in forgotten()
+
+
+@each(WITH_POSITIONS)
+def test_gone_names(cluster, alone, release):
+    """Without the file of names, they cannot go again. When another name is dismissed, vipd writes that list anew."""
+    def dismissed():
+        return set(re.findall(r"^\d{10} (\S+)$", (stored["state_dir"] / "documents").read_text(), re.M))
+    node, stored, said = cluster.master, restore(release, cluster), shown(release)["gone"]
+    assert said == {"dismissed": "own.vip.internal", "kept": "retired.vip.internal"}
+    assert dismissed() == {said["dismissed"]}
+    (stored["state_dir"] / "names").unlink()
+    node.start_vipd(**alone, **stored)
+    assert [node.api(f"/v1/gone?q={name}")["name"] for name in said.values()] == list(said.values())
+    assert node.vipctl("forget", said["kept"])["name"] == said["kept"]
+    wait_until(lambda: dismissed() == set(said.values()), "vipd stores both")
+
+
+@each(WITH_POSITIONS)
+def test_leases(own_cluster, release):
+    """Docker is away. Only the memory says that it has chosen the container's port, which now closes."""
+    def states():
+        return [b["listening"] for b in offers.Survey.backends(node, "tagged")]
+    node, stored, listener = own_cluster.master, restore(release, own_cluster), offers.listen(own_cluster.master)
+    (stored["state_dir"] / "known-services").unlink()  # It has the other node's container.
+    node.start_vipd(**stored, **offers.without_tasks(own_cluster), services_dir=node.dir, docker=node.dir / "away")
+    wait_until(lambda: states() == ["listening"], "the container is in use")
+    listener.kill()
+    wait_until(lambda: "may be another service's" in " ".join(node.vipctl("why", "tagged", json=False).stdout.split()),
+               "the lease has ended")
+
+
+@each(WITH_POSITIONS)
+def test_instances_of_another_node(cluster, release):
+    """The memory says that one has crashed, and which one needs its node's public IPv6 address."""
+    node, record = cluster.master, release / "instances" / "client"
+    node.start_vipd(**restore(record, cluster), **offers.without_tasks(cluster), services_dir=node.dir,
+                    check_listening="no")
+
+    def agrees():
+        assert offers.instances(node) == shown(record)["instances"]
+        return True
+    wait_until(agrees, "vipd uses them as the release did")
+
+
+@each(WITH_POSITIONS)
+def test_a_sick_instance(cluster, release):
+    """A backend that has merely failed its check would stay in the kernel, and keep its connections."""
+    def weights():
+        return [b["kernel_weight"] if b["in_kernel"] else None for b in offers.Survey.backends(node, "cart")]
+    node, server = cluster.master, cluster.nodes[0]
+    for port in offers.PORT, 50051:
+        offers.listen(server, port)
+        wait_until(lambda port=port: not node.connect_error(f"{server.address}:{port}"), "the backend listens")
+    node.start_vipd(**restore(release / "instances" / "client", cluster), **offers.without_tasks(cluster),
+                    services_dir=node.dir)
+    wait_until(lambda: weights() == [1, None], "only the sick one is deleted")
+
+
+@each(WITH_POSITIONS)
+def test_crashed_units(own_cluster, release):
+    """Both have left their offers, and no systemd answers. One had a successor, which has gone since."""
+    node, record, folder = own_cluster.nodes[0], release / "instances" / "server", own_cluster.dir / "folder"
+    stored, options = restore(record, own_cluster), offers.offer_from(node, folder, "")
+    shutil.copytree(record / "offers", folder / "offers")
+    for name, before in shown(record)["stamps"].items():
+        substitute(stored["state_dir"] / "own-services", before, stamp(folder / "offers" / name))
+    node.start_vipd(**stored, **options, **offers.without_tasks(own_cluster) | {"offers_dir": OFFERS_DIR}, ipv6="no")
+
+    def agrees():
+        assert {v["vip"]: [b["health"] for b in v["backends"]] for v in node.api("/v1/table")} == {
+            "last.vip.internal:80": ["crashed"]}
+        return True
+    wait_until(agrees, "only the last instance is listed")
+
+
+def start_database(cluster, holder_record, position, standby_record=None):
+    """The primary has restarted, and is at this position. Its standby tells none. Returns the primary's node."""
+    options, (holder, standby) = offers.without_tasks(cluster), map(offers.Database, cluster.nodes)
+    standby.say("detached", 0)
+    standby.start_vipd(**options, **(restore(standby_record, cluster) if standby_record else {}))
+    holder.say("primary", position, run=2)
+    shutil.copytree(restore(holder_record, cluster)["state_dir"], holder.node.dir, dirs_exist_ok=True)
+    holder.start_vipd(**options)
+    return holder.node
+
+
+@each(WITH_POSITIONS)
+@pytest.mark.parametrize("known", ["recorded", "copied"])
+@pytest.mark.parametrize("lacks", [False, True], ids=["whole", "older"])
+def test_positions_of_a_primary(own_cluster, release, known, lacks):
+    """One position is in the record. Only the standby's memory has the later one that it has copied."""
+    record = release / "database"
+    position = shown(record / "holder")[known] - lacks
+    node = start_database(own_cluster, record / "holder", position, record / "standby" if known == "copied" else None)
+
+    def agrees():
+        [name] = node.api("/v1/primaries")
+        assert (name["served"], name["problem"] == "primary-replaced") == (not lacks, lacks)
+        return True
+    if not lacks:
+        before = re.search(r"^progress .*", (record / "holder" / "state" / "documents").read_text(), re.M)[0]
+        wait_until(lambda: before not in (node.dir / "documents").read_text(), "vipd has recorded the new run")
+    wait_until(lambda: node.api("/v1/primaries") and agrees(), "only older data bars the primary")
+
+
+@each(WITH_POSITIONS)
+def test_the_start_of_a_barred_primary(own_cluster, release):
+    """It has written past the recorded position since. Only the memory says that it has started with less."""
+    record = release / "database"
+    node = start_database(own_cluster, record / "barred", 2 * shown(record / "holder")["copied"])
+    wait_until(lambda: f" {DIVERGED} " in (node.dir / "documents").read_text(), "vipd records that it has diverged")
+    assert offers.primaries(node)["db.vip.internal:80"]["barred"] == [node.address]
+
+
+@each(WITH_POSITIONS)
+def test_a_server_that_lacks_data(cluster, release):
+    """Its node runs no vipd, so only another node's memory knows."""
+    node, record = cluster.master, release / "database" / "client"
+    said = shown(record)["checks"]
+    assert said == {"10.0.0.11": "lacks data", "10.0.0.12": "standby"}
+    node.start_vipd(**restore(record, cluster), **offers.without_tasks(cluster), services_dir=node.dir,
+                    check_listening="no")
+
+    def agrees():
+        assert offers.checks_of_servers(node) == said
+        return True
+    wait_until(agrees, "vipd says what the release said")
+
+
+@each(WITH_POSITIONS)
+def test_peers_of_a_pool(own_cluster, release):
+    """The node starts in a split, and reaches no server. Only the file says that another node can run the pool."""
+    node, stored = own_cluster.master, restore(release / "peers", own_cluster)
+    stored["ingress_dir"].mkdir()
+    own_cluster.part([node])
+    node.start_vipd(**stored, **offers.without_tasks(own_cluster), services_dir=node.dir, ingress_role="slave_public")
+    start_haproxy(node, stored["ingress_dir"])
+    health = "curl -s --noproxy '*' -o /dev/null -w '%{http_code}' http://127.0.0.1:9090/_haproxy_health_check"
+    wait_until(lambda: node.run(health, check=False).stdout == "503", "the health URL fails", 60, 0.2)
 
 
 def start_after_crash(cluster, release, without=()):
