@@ -78,13 +78,11 @@ def test_a_slow_or_busy_instance_keeps_its_channels(cluster, trouble):
 @pytest.mark.long
 @pytest.mark.skipif(not LAST_VIPD, reason="needs the vipd of the last release")
 @pytest.mark.cluster(nodes=3)
-def test_a_node_of_the_last_release_avoids_a_sick_instance(cluster):
-    old = cluster.nodes[2]
-    shop = Shop(cluster, cluster.nodes[1:], old)
+def test_a_node_of_the_last_release_leaves_a_sick_instance(cluster):
+    shop = Shop(cluster, cluster.nodes[1:], old=cluster.nodes[2])
     shop.say(shop.two, "SERVING")
     shop.say(shop.one, "NOT_SERVING")
-    shop.wait_answers(shop.two, shop.channels[:1])
-    wait_until(lambda: [b for b, w in old.services()[f"tcp {VIP}"].items() if w] == [f"{shop.two.address}:50051"],
-               "its new connections go to the other instance")
+    shop.wait_answers(shop.two, shop.channels)
+    shop.wait_weights(None, 1)
     shop.say(shop.one, "SERVING")
     shop.wait_weights(1, 1)

@@ -102,6 +102,7 @@ def test_a_node_with_only_ipv6_uses_it(lan):
 @pytest.mark.long
 @pytest.mark.skipif(not LAST_VIPD, reason="git does not have the last release")
 def test_an_upgrade_keeps_connections_and_flows(lan):
+    """The operator also removes node_address6, so new clients no longer take IPv6."""
     client, web, _ = lan
     offer(web, 80)
     offer(web, 81, more="protocol = udp\n")
@@ -112,8 +113,8 @@ def test_an_upgrade_keeps_connections_and_flows(lan):
             with inside(node.netns):
                 ends.append(sockets.enter_context(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)))
             ends[-1].settimeout(10)
-            node.vipd = node.spawn(f"old-{node.name}",
-                                   [LAST_VIPD, *node.vipd_command(services_dir=node.dir / "services")[1:]])
+            command = node.vipd_command(services_dir=node.dir / "services", node_address6=node.address6)
+            node.vipd = node.spawn(f"old-{node.name}", [LAST_VIPD, *command[1:]])
         ends[1].bind(("::", 81))
         wait_until(lambda: web.address6 in used(client, 80) & used(client, 81), "the last release uses IPv6")
         connection = sockets.connect(client, wait_until(lambda: resolve(client, 80, "AAAA"), "AAAA"), 80, listener)

@@ -13,7 +13,7 @@ from tagged import running
 
 class WithKernel(Sites):
     def _options(self, node):
-        return super()._options(node) | {"kernel": None, "ipv6": None, "node_address6": None}
+        return super()._options(node) | {"kernel": None, "ipv6": None, "node_address6": node.address6}
 
 
 def use_wireguard(nodes):
@@ -24,12 +24,13 @@ def use_wireguard(nodes):
                  f"wg set wg0 listen-port 51820 private-key {node.dir}/wg peer {keys[1 - i]} "
                  f"endpoint {nodes[1 - i].address}:51820 allowed-ips 10.99.0.{2 - i}/32")
     for i, node in enumerate(nodes):
-        node.address = f"10.99.0.{i + 1}"
+        node.address, node.address6 = f"10.99.0.{i + 1}", None
 
 
 def use_public_ipv6(nodes):
     for i, node in enumerate(nodes):
-        node.run(f"ip -6 address flush dev eth0 scope global; ip address add 2001:db8:1::{i + 1}/64 dev eth0 nodad")
+        node.address6 = f"2001:db8:1::{i + 1}"
+        node.run(f"ip -6 address flush dev eth0 scope global; ip address add {node.address6}/64 dev eth0 nodad")
 
 
 def find_vips(node, port):
@@ -65,7 +66,7 @@ def test_no_connection_is_lost(network, n_families):
             sites.vipctl("expose", "api:81", "--on=0.0.0.0:81")
             wait_until(lambda: len(find_vips(front, 81)) == n_families, "the server is in use")
 
-            loads = [node.load(vip, connections=2, streams=1, rate=20, new=10 * ("[" not in vip))
+            loads = [node.load(vip, connections=2, streams=1, rate=20, new=10)
                      for node in (front, back) for port in (80, 81) for vip in find_vips(node, port)]
             loads.append(cluster.master.load(f"{entrance.address}:81", connections=2, streams=1, rate=20, new=10))
             visits = []
@@ -81,7 +82,7 @@ def test_no_connection_is_lost(network, n_families):
             back.stop_vipd()
             start_back(VIPD)
             visit_for(8)
-            wait_until(lambda: len(find_vips(front, 81)) == 1, "the name leads to IPv4 alone")
+            assert len(find_vips(front, 81)) == n_families
             reports = [load.stop() for load in loads]
         print(f"{sum(r['connections']['opened'] for r in reports)} connections, {len(visits)} visits")
         assert [r for r in reports if r["failures"]["total"]] == [] and set(visits) == {200}

@@ -2,6 +2,7 @@
 """What pools do without being told: close internal ports, remove forged headers, and keep pages at HTTPS."""
 import http.client
 import json
+import time
 
 import pytest
 from cluster import REPO, Cluster, Node, ip, wait_until
@@ -148,13 +149,16 @@ def test_an_upgrade_loses_no_request_from_a_balancer(sites):
     set_pool(sites, "create", HTTP, HTTPS)
     offer_name(sites, SHOP)
     wait_status(sites, "/", 200)
+    wait_status(sites, f"http://{SHOP}/", 307)
     before, held = reloads(sites.folder), sites.connect()
     curl = (f"curl -s --noproxy '*' -o /dev/null -w '%{{http_code}}\\n' -H 'Host: {SHOP}' -H '{BALANCED[1]}' "
             + sites.public.address)
     visits = sites.client.spawn("visits", ["sh", "-c", f"while :; do {curl}; {curl} -d order; done"])
-    held.sendall(f"GET / HTTP/1.1\r\nHost: {SHOP}\r\n".encode())  # Its end comes after the reload.
+    held.sendall(f"GET / HTTP/1.1\r\nHost: {SHOP}\r\n".encode())  # Its end comes after the upgrade.
     restart()
-    wait_status(sites, f"http://{SHOP}/", 307)
+    wait_until(lambda: sites.public.vipctl("pool", "status", "edge", json=False).returncode == 0, "the pool runs")
+    time.sleep(3)  # for a reload, if the two releases write different files
+    assert sites.curl(f"http://{SHOP}/").status == 307
     held.sendall(b"\r\n")
     answer = http.client.HTTPResponse(held)
     answer.begin()

@@ -14,9 +14,9 @@ from vms import BOOT_TIME, SUBNET, Network
 
 PATIENCE = 60
 DHCP = "auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n"
-# The release 0.10.0 is the only one that has vipd-setup-dns.
-OLD_RELEASE = "c0427b2"
-LACKS_OLD_RELEASE = subprocess.run(["git", "-C", REPO, "cat-file", "-e", OLD_RELEASE], capture_output=True).returncode
+# The release 0.10.0 is the only one that has vipd-setup-dns, so this commit stays when the last release changes.
+WITH_SETUP_DNS = "b117ae3"
+LACKS_SETUP_DNS = subprocess.run(["git", "-C", REPO, "cat-file", "-e", WITH_SETUP_DNS], capture_output=True).returncode
 
 
 @pytest.fixture
@@ -91,11 +91,11 @@ def test_the_first_page_changes_no_resolver_and_names_outlast_a_lease(provider):
     assert host.run("cat /etc/resolv.conf").stdout == before and not problems(host)
 
 
-@pytest.mark.skipif(LACKS_OLD_RELEASE, reason="git does not have the release 0.10.0")
+@pytest.mark.skipif(LACKS_SETUP_DNS, reason="git does not have the release 0.10.0")
 def test_what_vipd_setup_dns_did_goes_on_working_and_can_be_undone(provider):
     host = rent(provider, dhcp=True)
     for name, folder in ("vipd-setup-dns", "sbin"), ("dhcp-hook", "share/vipd"):
-        text = subprocess.check_output(["git", "-C", REPO, "show", f"{OLD_RELEASE}:tools/{name}"], text=True)
+        text = subprocess.check_output(["git", "-C", REPO, "show", f"{WITH_SETUP_DNS}:tools/{name}"], text=True)
         host.run(f"mkdir -p /root/old/{folder}; cat >/root/old/{folder}/{name}", input=text)
     host.run("bash /root/old/sbin/vipd-setup-dns && rm -r /root/old", timeout=BOOT_TIME)
     follow_first_page(host)
