@@ -635,6 +635,7 @@ bool primary_note_last(
 /*
  * Returns whether the record says wrongly that `own` has gone back within its present run. vipd 0.11.0 wrote that when
  * the LSN of a Percona Server gained a digit. After a restart, nothing tells this from a real loss.
+ * Without GTIDs, neither does anything if the machine was restored with its memory.
  */
 static bool is_false_divergence(const struct primary_progress *p, const struct primary_server *own,
 	const struct position *now)

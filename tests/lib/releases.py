@@ -21,7 +21,7 @@ WITH_KERNEL = [release for release in RELEASES if (release / "kernel").exists()]
 WITH_CRASH = [release for release in RELEASES if (release / "crash").exists()]
 # Those that store format 6. Their folder `tasks` has the boots in which a node first saw its tasks.
 WITH_TASKS = [release for release in RELEASES if (release / "tasks").exists()]
-# Those that store format 7. They have the folders `database`, `instances` and `peers`.
+# Those that store positions of databases. They have the folders `database`, `instances` and `peers`.
 WITH_POSITIONS = [release for release in RELEASES if (release / "database").exists()]
 # The vipd of the last release, which tests/lib/build_old has built.
 LAST_VIPD = os.environ.get("VIPD_OLD")

@@ -26,7 +26,7 @@ DIVERGED = 2**64 - 1
 # What the changelog names as changed or removed since the last release. REMOVED has patterns for lines of
 # offers.txt. The next record empties both.
 NEW_DEFAULTS = {}
-REMOVED = []
+REMOVED = [r"json \S+ (/v1/)?status \.dns\.listen\[\]\.ceded\b"]
 
 
 def each(releases):
