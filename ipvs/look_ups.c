@@ -7,6 +7,7 @@
 #include <netinet/ip.h>
 #include <netinet/ip6.h>
 #include <netinet/ip_icmp.h>
+#include <netinet/tcp.h>
 #include <netinet/udp.h>
 #include <sys/param.h>
 
@@ -19,7 +20,8 @@
 #define ZONES "zones"
 #define CATCH "catch"
 #define UNANSWERED "unanswered"
-#define MOVED "moved-port"
+#define MOVE_IN "to-moved-port"
+#define MOVE_OUT "from-moved-port"
 #define DISGUISE "disguise"
 #define UNDISGUISE "undisguise"
 
@@ -78,6 +80,51 @@ static size_t hops_at(const struct rule *r)
 {
 	return r->writer->family == AF_INET ? offsetof(struct iphdr, ttl)
 					    : offsetof(struct ip6_hdr, ip6_hlim);
+}
+
+/* Writes the first register into a header, and corrects that header's checksum unless `checksum_at` is 0. store_bytes()
+ * would treat the field as a part of the pseudo-header of TCP and UDP. */
+static void store(struct rule *r, uint32_t header, size_t at, size_t n, size_t checksum_at)
+{
+	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1),
+		U32(NFTNL_EXPR_PAYLOAD_BASE, header), U32(NFTNL_EXPR_PAYLOAD_OFFSET, at),
+		U32(NFTNL_EXPR_PAYLOAD_LEN, n),
+		U32(NFTNL_EXPR_PAYLOAD_CSUM_TYPE,
+			checksum_at ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE),
+		U32(NFTNL_EXPR_PAYLOAD_CSUM_OFFSET, checksum_at));
+}
+
+static void store_hops(struct rule *r)
+{
+	load_value(r, &(uint8_t){LOOK_UPS_HOPS}, 1);
+	store(r, NFT_PAYLOAD_NETWORK_HEADER, hops_at(r), 1,
+		r->writer->family == AF_INET ? offsetof(struct iphdr, check) : 0);
+}
+
+static void if_hops(struct rule *r)
+{
+	load_bytes(r, NFT_PAYLOAD_NETWORK_HEADER, hops_at(r), 1);
+	if_equal(r, &(uint8_t){LOOK_UPS_HOPS}, 1);
+}
+
+static void if_unreachable(struct rule *r)
+{
+	if_icmp(r);
+	load_bytes(r, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1);
+	if_equal(r,
+		&(uint8_t){r->writer->family == AF_INET ? ICMP_DEST_UNREACH : ICMP6_DST_UNREACH},
+		1);
+}
+
+static bool is_held_names(const struct nft_writer *w)
+{
+	return strcmp(w->table, NFT_TABLE_HELD_NAMES) == 0;
+}
+
+/* The held table lacks these rules, since each packet would pay for them twice. */
+static bool moves_port(const struct nft_writer *w, const struct look_ups *l)
+{
+	return l->moves_port && w->family == AF_INET && !is_held_names(w);
 }
 
 static void if_udp_field(struct rule *r, size_t at, uint32_t how, size_t value)
@@ -163,6 +210,22 @@ static void put_zone(struct nft_writer *w, const char *zone, size_t at)
 	then_enter(&r, NFT_GOTO, CATCH);
 }
 
+/* The main table lets a query to the moved port pass, and signs it with the hop limit. The held table catches one that is
+ * not signed: the main table is flushed then, and nothing leads to that port. Queries by TCP are refused meanwhile. */
+static void put_direct(struct nft_writer *w, const struct look_ups *l, const struct ip_addr *to)
+{
+	const bool is_moved = l->moves_port && ip_addr_equal(to, &LOOK_UPS_ADDRESS);
+	struct rule r = rule_in(w, ZONES);
+
+	load_address(&r, true);
+	if_equal(&r, to->bytes, ip_addr_len(w->family));
+	if (is_moved && is_held_names(w))
+		if_hops(&r);
+	else if (is_moved)
+		store_hops(&r);
+	then_accept(&r);
+}
+
 static void put_zones(struct nft_writer *w, const struct look_ups *l)
 {
 	/* The flags of a plain query, and one question. */
@@ -176,14 +239,9 @@ static void put_zones(struct nft_writer *w, const struct look_ups *l)
 	r = rule_in(w, ZONES);
 	if_masked(&r, FLAGS_AT, NFT_CMP_NEQ, mask, query, sizeof(query));
 	then_accept(&r);
-	for (size_t i = 0; i < LOOK_UPS_DIRECT_MAX; i++) {
-		if (l->direct[i].family != w->family)
-			continue;
-		r = rule_in(w, ZONES);
-		load_address(&r, true);
-		if_equal(&r, l->direct[i].bytes, ip_addr_len(w->family));
-		then_accept(&r);
-	}
+	for (size_t i = 0; i < LOOK_UPS_DIRECT_MAX; i++)
+		if (l->direct[i].family == w->family)
+			put_direct(w, l, &l->direct[i]);
 	for (size_t i = 0; i < l->n_zones; i++)
 		shortest = MIN(shortest, strlen(l->zones[i]) + 1);
 	for (size_t n_name = shortest; n_name <= longest; n_name++) {
@@ -207,9 +265,7 @@ static void put_quoted_answer(struct nft_writer *w, const char *chain)
 	const size_t udp = ICMP_MINLEN + (v4 ? sizeof(struct iphdr) : sizeof(struct ip6_hdr));
 	struct rule r = rule_in(w, chain);
 
-	if_icmp(&r);
-	load_bytes(&r, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1);
-	if_equal(&r, &(uint8_t){v4 ? ICMP_DEST_UNREACH : ICMP6_DST_UNREACH}, 1);
+	if_unreachable(&r);
 	if_masked(&r, ICMP_MINLEN + hops_at(&r), NFT_CMP_EQ, &(uint8_t){UINT8_MAX - HOPS_LOST_MAX},
 		&(uint8_t){LOOK_UPS_HOPS - HOPS_LOST_MAX}, 1);
 	if_port(&r, udp + offsetof(struct udphdr, source), NS_DEFAULTPORT);
@@ -229,41 +285,64 @@ static void put_only_dns(struct nft_writer *w, const char *chain)
 	then_accept(&r);
 }
 
-static void put_move(struct nft_writer *w, uint8_t protocol, bool is_query)
+static void if_moved_address(struct rule *r, bool is_query)
+{
+	load_address(r, is_query);
+	if_equal(r, LOOK_UPS_ADDRESS.bytes, sizeof(struct in_addr));
+}
+
+static void move_port(struct rule *r, size_t at, size_t checksum_at, bool is_query)
+{
+	if_port(r, at, is_query ? NS_DEFAULTPORT : LOOK_UPS_PORT);
+	load_value(
+		r, &(uint16_t){htons(is_query ? LOOK_UPS_PORT : NS_DEFAULTPORT)}, sizeof(uint16_t));
+	store(r, NFT_PAYLOAD_TRANSPORT_HEADER, at, sizeof(uint16_t), checksum_at);
+	put_rule(r);
+}
+
+static void put_moves(struct nft_writer *w, const char *chain, bool is_query)
 {
 	const size_t at =
 		is_query ? offsetof(struct udphdr, dest) : offsetof(struct udphdr, source);
-	struct rule r = rule_in(w, MOVED);
+	struct rule r;
 
-	load_address(&r, is_query);
-	if_equal(&r, LOOK_UPS_ADDRESS.bytes, sizeof(struct in_addr));
-	if_protocol(&r, protocol);
-	if_port(&r, at, is_query ? NS_DEFAULTPORT : LOOK_UPS_PORT);
-	EXPRESSION(&r, "notrack", {0});
-	load_value(&r, &(uint16_t){htons(is_query ? LOOK_UPS_PORT : NS_DEFAULTPORT)},
-		sizeof(uint16_t));
-	store_bytes(&r, NFT_PAYLOAD_TRANSPORT_HEADER, at, sizeof(uint16_t));
-	then_accept(&r);
+	put_chain(w, NFT_MSG_NEWCHAIN, chain, NULL);
+	r = rule_in(w, chain);
+	if_protocol(&r, IPPROTO_TCP);
+	move_port(&r, at, offsetof(struct tcphdr, check), is_query);
+	r = rule_in(w, chain);
+	if_protocol(&r, IPPROTO_UDP);
+	move_port(&r, at, offsetof(struct udphdr, check), is_query);
 }
 
-/* While vipd does not run, queries by UDP are caught instead. The error about a closed port would name the wrong one, and
- * so not reach their client. */
-static void put_moved_port(struct nft_writer *w, const struct look_ups *l)
+/* The port changes just before the socket and just after it, so tracking, NAT and firewalls see only port 53. */
+static void put_moved_port(struct nft_writer *w)
 {
 	struct rule r;
 
-	put_chain(w, NFT_MSG_NEWCHAIN, MOVED, NULL);
-	put_move(w, IPPROTO_TCP, true);
-	put_move(w, IPPROTO_TCP, false);
-	if (!l->is_unattended)
-		put_move(w, IPPROTO_UDP, true);
-	put_move(w, IPPROTO_UDP, false);
-	for (int is_query = 0; is_query <= 1; is_query++) {
-		r = rule_in(w, OWN_ENTRANCE);
-		load_address(&r, is_query);
-		if_equal(&r, LOOK_UPS_ADDRESS.bytes, sizeof(struct in_addr));
-		then_enter(&r, NFT_JUMP, MOVED);
-	}
+	put_moves(w, MOVE_IN, true);
+	put_moves(w, MOVE_OUT, false);
+	/* If no vipd has the port, the error about it must quote the one that its client has asked. */
+	r = rule_in(w, MOVE_OUT);
+	if_unreachable(&r);
+	move_port(&r, ICMP_MINLEN + sizeof(struct iphdr) + offsetof(struct udphdr, dest),
+		offsetof(struct icmphdr, checksum), false);
+
+	r = rule_in(w, OWN_ENTRANCE);
+	if_moved_address(&r, false);
+	then_enter(&r, NFT_JUMP, MOVE_OUT);
+}
+
+/* The chain is that of nft_rules.h, whose earlier rules accept most packets. */
+void look_ups_put_input(struct nft_writer *w, const struct look_ups *l)
+{
+	struct rule r;
+
+	if (!l->n_zones || !moves_port(w, l))
+		return;
+	r = rule_in(w, "input");
+	if_moved_address(&r, true);
+	then_enter(&r, NFT_JUMP, MOVE_IN);
 }
 
 /* Ends a chain that all packets of a hook pass, and makes the next one. A rule that does not match costs least. */
@@ -276,10 +355,11 @@ static void then_all_but_tcp(struct rule *r, const char *next)
 
 static void put_own(struct nft_writer *w, const struct look_ups *l)
 {
-	struct rule r = rule_at(w, OWN_ENTRANCE, NF_INET_LOCAL_OUT, BEFORE_TRACKING);
+	struct rule r =
+		rule_at(w, OWN_ENTRANCE, NF_INET_LOCAL_OUT, BEFORE_TRACKING + is_held_names(w));
 
-	if (l->moves_port && w->family == AF_INET)
-		put_moved_port(w, l);
+	if (moves_port(w, l))
+		put_moved_port(w);
 	then_all_but_tcp(&r, OWN);
 	/* A tracked answer would begin a connection from the server, and the socket's next query would miss its NAT. */
 	r = rule_in(w, OWN);
@@ -352,20 +432,6 @@ static void swap_addresses(struct rule *r)
 	swap(r, NFT_PAYLOAD_NETWORK_HEADER, address_at(r, false), ip_addr_len(r->writer->family));
 }
 
-/* store_bytes() would also change the checksum of UDP, which does not cover the hop limit. */
-static void store_hops(struct rule *r)
-{
-	const bool v4 = r->writer->family == AF_INET;
-
-	load_value(r, &(uint8_t){LOOK_UPS_HOPS}, 1);
-	EXPRESSION(r, "payload", U32(NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1),
-		U32(NFTNL_EXPR_PAYLOAD_BASE, NFT_PAYLOAD_NETWORK_HEADER),
-		U32(NFTNL_EXPR_PAYLOAD_OFFSET, hops_at(r)), U32(NFTNL_EXPR_PAYLOAD_LEN, 1),
-		U32(NFTNL_EXPR_PAYLOAD_CSUM_TYPE,
-			v4 ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE),
-		U32(NFTNL_EXPR_PAYLOAD_CSUM_OFFSET, v4 ? offsetof(struct iphdr, check) : 0));
-}
-
 /* A packet keeps its route on loopback, so its addresses do not matter there. The first swap comes after all output
  * chains, which could route the packet to the server, or reject it as a VPN's kill switch does. The second comes before
  * IPVS, since the server's address may be a VIP. */
@@ -374,8 +440,7 @@ static void put_disguise(struct nft_writer *w, bool is_input)
 	struct rule r = is_input ? rule_at(w, UNDISGUISE, NF_INET_LOCAL_IN, BEFORE_IPVS - 1)
 				 : rule_at(w, DISGUISE, NF_INET_POST_ROUTING, AFTER_ALL + 1);
 
-	load_bytes(&r, NFT_PAYLOAD_NETWORK_HEADER, hops_at(&r), 1);
-	if_equal(&r, &(uint8_t){LOOK_UPS_HOPS}, 1);
+	if_hops(&r);
 	if_link(&r, is_input ? NFT_META_IIF : NFT_META_OIF, NFT_CMP_EQ, LOOPBACK_INDEX);
 	if_udp_field(&r, offsetof(struct udphdr, source), NFT_CMP_EQ, NS_DEFAULTPORT);
 	swap_addresses(&r);
@@ -418,26 +483,21 @@ void look_ups_put(struct nft_writer *w, const struct look_ups *l)
 	}
 }
 
-/* The table is created first, because deleting one that does not exist would fail the whole transaction. It lacks
- * `moved-port`, for which each packet would pay twice. So from a flush until the repair, queries to LOOK_UPS_ADDRESS by
- * UDP are caught, and those by TCP do not reach vipd. */
+/* The table is created first, because deleting one that does not exist would fail the whole transaction. */
 void look_ups_put_held(struct nft_writer *w, const struct look_ups *l)
 {
-	struct look_ups held = *l;
-
-	held.moves_port = false;
 	put_table(w, NFT_MSG_NEWTABLE, true);
 	put_table(w, NFT_MSG_DELTABLE, false);
 	if (l->n_zones)
 		put_table(w, NFT_MSG_NEWTABLE, true);
-	look_ups_put(w, &held);
+	look_ups_put(w, l);
 }
 
 /* Each chain is created first, because deleting one that does not exist would fail the whole transaction. */
 void look_ups_put_anew(struct nft_writer *w, const struct look_ups *l)
 {
 	static const char *const chains[] = {DISGUISE, UNDISGUISE, UNANSWERED, GUESTS_ENTRANCE,
-		OWN_ENTRANCE, GUESTS, OWN, MOVED, ZONES, CATCH};
+		OWN_ENTRANCE, GUESTS, OWN, MOVE_OUT, ZONES, CATCH};
 
 	if (l->n_zones)
 		put_table(w, NFT_MSG_NEWTABLE, false);
@@ -448,5 +508,8 @@ void look_ups_put_anew(struct nft_writer *w, const struct look_ups *l)
 		nft_put_rule_removal(w, chains[i], 0);
 		nft_put_chain_removal(w, chains[i]);
 	}
+	/* This one is only emptied, because `input` may lead to it. */
+	put_chain(w, NFT_MSG_NEWCHAIN, MOVE_IN, NULL);
+	nft_put_rule_removal(w, MOVE_IN, 0);
 	look_ups_put(w, l);
 }

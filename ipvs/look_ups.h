@@ -10,7 +10,8 @@
  *   chain zones             finds a zone in the question. nftables compares only at fixed places, so each place has a rule
  *   chain catch             makes a copy of the query, and discards the original
  *   chain unanswered        answers a copy with SERVFAIL if nobody has the queue
- *   chain moved-port        passes what is sent to port 53 of LOOK_UPS_ADDRESS on to LOOK_UPS_PORT, and the answers back
+ *   chain to-moved-port     changes port 53 of LOOK_UPS_ADDRESS to LOOK_UPS_PORT
+ *   chain from-moved-port   changes it back in the answers
  *   chain disguise          swaps the addresses of an answer to this host, before it passes the firewall's input
  *   chain undisguise        swaps them back
  *
@@ -24,8 +25,8 @@
  * A client that has given up makes its kernel send the server an error by ICMP, which quotes the whole answer. The
  * chains `*-queries` drop such errors.
  *
- * A socket at port 53 of any address keeps other name servers from binding that port of all addresses. Hence
- * `moved-port`. It changes only the port, and tracks nothing.
+ * A socket at port 53 of any address keeps other name servers from binding that port of all addresses. Hence the
+ * moved port, which needs no connection tracking.
  *
  * The rules do not follow the labels of a name. So they also take a name with the zone's bytes inside a label, which no
  * host name can have. vipd refuses it. Before Linux 5.16 they miss names of more than 245 characters.
@@ -37,6 +38,10 @@
 #include "model.h"
 
 struct nft_writer;
+
+/* This table has a copy of the chains, which belongs to vipd's socket like NFT_TABLE_HELD. Without it, look-ups would
+ * leave the host from `nft flush ruleset` until the repair. */
+#define NFT_TABLE_HELD_NAMES "vipd-held-names"
 
 #define LOOK_UPS_QUEUE 61420
 /* The packet mark of vipd's answers, which must not be tracked, and that of a query which is not to be caught. */
@@ -74,6 +79,8 @@ struct look_ups {
 
 /* Adds the chains to a table that lacks them. */
 void look_ups_put(struct nft_writer *w, const struct look_ups *l);
+/* Then adds the rule that they need in the chain `input` of vipd's main table. */
+void look_ups_put_input(struct nft_writer *w, const struct look_ups *l);
 /* Makes the writer's table anew with only these chains, as one that belongs to the socket. Without zones, it removes it. */
 void look_ups_put_held(struct nft_writer *w, const struct look_ups *l);
 /* Replaces those that the table has. With any zone, it makes the table if that is missing. */

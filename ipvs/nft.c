@@ -131,8 +131,10 @@ static int replace(struct nft *n, uint8_t family, const char *table, const struc
 		nft_put_table(&w, rules);
 		nft_put_addresses(&w, true, e->vips, e->n_vips);
 	}
-	if (look_ups)
+	if (look_ups) {
 		look_ups_put(&w, look_ups);
+		look_ups_put_input(&w, look_ups);
+	}
 	if (rules &&
 		(strcmp(table, NFT_TABLE) == 0 ? nft_rules_have_backends(rules) : rules->reroute))
 		nft_put_backends(&w, false, e->backends, e->n_backends);

@@ -8,10 +8,6 @@
 #include "look_ups.h"
 #include "nft_rules.h"
 
-/* This table has a copy of the chains of look_ups.h, which belongs to vipd's socket like NFT_TABLE_HELD. Without it,
- * look-ups would leave the host from `nft flush ruleset` until the repair. */
-#define NFT_TABLE_HELD_NAMES "vipd-held-names"
-
 struct nft;
 
 /* Connects in the calling thread's network namespace. Returns 0 or a negative errno. -EPROTONOSUPPORT means that the

@@ -316,11 +316,36 @@ def test_a_resolver_may_have_port_53_of_all_addresses(world, first):
             assert s.recv(2000)[3] & 15 == REFUSED
         assert "dns-port" not in str(node.status()["problems"])
         assert [(at["address"], at["port"]) for at in node.status()["dns"]["listen"]] == [("127.0.0.61", 53)]
-    node.stop_vipd()
-    assert ask(node, "127.0.0.61", NAME) == "failure"
+    (node.stop_vipd if first == "vipd" else node.kill_vipd)()
+    assert ask(node, "127.0.0.61", NAME) == ask(node, "127.0.0.61", FOREIGN) == "refused"
     with inside(node.netns):
         assert "Refused" in look_up("127.0.0.61", socket.SOCK_STREAM, NAME)
     assert not world.leaks()
+
+
+def test_firewalls_and_nat_see_port_53_of_the_default_address(world):
+    node, neighbour = world.node, world.neighbour
+    node.run("sysctl -qw net.ipv4.conf.eth0.route_localnet=1 && ethtool -K eth0 tx off && nft -f -", input="""
+        table ip mine {
+            chain in {
+                type filter hook input priority 0; policy drop
+                ct state established accept
+                meta l4proto { tcp, udp } th dport 53 ct state new accept
+            }
+            chain out {
+                type filter hook output priority 0; policy drop
+                ct state established accept
+                meta l4proto { tcp, udp } th dport 53 accept
+            }
+            chain before {
+                type nat hook prerouting priority -100
+                meta l4proto { tcp, udp } th dport 53 dnat to 127.0.0.61
+            }
+        }""")
+    world.start()
+    assert default_address_answers(node)
+    with inside(neighbour.netns):
+        assert not any(look_up(node.address, kind, NAME) for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM))
 
 
 @pytest.mark.long
