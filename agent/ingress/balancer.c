@@ -290,6 +290,14 @@ static char *readers_of(const struct config *c)
 	return text;
 }
 
+/* Linux begins after 7,200 s by default. */
+static bool has_tuned_keep_alives(void)
+{
+	AUTO_FREE char *seconds = file_content("/proc/sys/net/ipv4/tcp_keepalive_time");
+
+	return seconds && strtol(seconds, NULL, 10) < 7200;
+}
+
 static void set_paths(struct balancer *b)
 {
 	const char *folder = b->config->ingress_dir;
@@ -308,6 +316,7 @@ static void set_paths(struct balancer *b)
 	b->settings.readers = readers_of(b->config);
 	b->settings.max_files =
 		haproxy_max_files((uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE));
+	b->settings.has_tuned_keep_alives = has_tuned_keep_alives();
 }
 
 /* A node without HAProxy needs none. */

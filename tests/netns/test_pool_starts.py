@@ -38,6 +38,15 @@ def answers_for(public, seconds, host="any"):
     return answers
 
 
+@pytest.mark.parametrize("seconds", [7200, 30])
+def test_haproxy_keeps_the_keep_alives_that_the_operator_has_set(own_cluster, seconds):
+    public = Public(own_cluster, kernel="none")
+    public.node.run(f"sysctl -qw net.ipv4.tcp_keepalive_time={seconds}")
+    public.start_nodes()
+    config = wait_until(lambda: (public.folder / "config/global.cfg").read_text(), "vipd has written the defaults")
+    assert config.count("option clitcpka") == 2 and ("tcpka-idle" in config) == (seconds == 7200)
+
+
 @pytest.mark.quick
 def test_a_new_backend_goes_into_force_with_its_tasks(own_cluster):
     own_cluster.deploy("/web")
