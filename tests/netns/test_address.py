@@ -81,8 +81,8 @@ def test_halves(pools):
     pools.wait_serving(3)
     first = wait_holder(pools)
     cluster.close_port(61420, [first])
-    other = next(n for n in pools.public if n != first)
-    wait_said(pools, f"{other.address} cannot take it: a node that is cut off still has it: {first.address}", "pool", "status", "lb")
+    # Only the next node in the order tries, and the nodes' random ids decide which that is.
+    wait_said(pools, f" cannot take it: a node that is cut off still has it: {first.address}", "pool", "status", "lb")
     end = time.monotonic() + 2
     while time.monotonic() < end:
         assert holders(pools) == [first] and answers(pools)
