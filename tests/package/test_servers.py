@@ -97,7 +97,12 @@ def test_what_vipd_setup_dns_did_goes_on_working_and_can_be_undone(provider):
     for name, folder in ("vipd-setup-dns", "sbin"), ("dhcp-hook", "share/vipd"):
         text = subprocess.check_output(["git", "-C", REPO, "show", f"{WITH_SETUP_DNS}:tools/{name}"], text=True)
         host.run(f"mkdir -p /root/old/{folder}; cat >/root/old/{folder}/{name}", input=text)
+    # The script gives up if dhclient replaces resolv.conf meanwhile, and these leases are renewed every few seconds.
+    host.run("kill -STOP $(cat /run/dhclient.eth0.pid)")
+    host.run("while grep -ls '^Name:.dhclient-script' /proc/*/status | xargs -r grep -L zombie | grep -q .; "
+             "do sleep 0.1; done")
     host.run("bash /root/old/sbin/vipd-setup-dns && rm -r /root/old", timeout=BOOT_TIME)
+    host.run("kill -CONT $(cat /run/dhclient.eth0.pid)")
     follow_first_page(host)
     provider.serve(provider.second)
     wait_until(lambda: uplinks(host) == [provider.second], "the server follows DHCP", PATIENCE)
