@@ -8,7 +8,6 @@
 #include "agent/base/array.h"
 #include "agent/base/dcos.h"
 #include "agent/base/kept.h"
-#include "agent/base/log.h"
 
 /* The queries of one turn of the loop, and the most that are put off while vipd starts. */
 #define BATCH 64
@@ -27,7 +26,6 @@ struct catcher {
 	catcher_fn answer;
 	void *userdata;
 	uint64_t *n_unsent;
-	bool was_dropped;
 	size_t n_deferred;
 	struct caught_query *deferred;
 	int alarm;
@@ -40,6 +38,9 @@ struct catcher {
 	struct ip_addr blocked;
 	unsigned int n_failures;
 	_Atomic nsec_t blocked_until;
+	/* The interface by which the firewall has last refused to let out an answer to a container. */
+	unsigned int refused_link;
+	_Atomic nsec_t refused_until;
 };
 
 const char *catcher_choose(const struct config *config, struct look_ups *ret)
@@ -100,7 +101,7 @@ void catcher_set_disguised(struct catcher *c)
 
 bool catcher_is_blocked(const struct catcher *c)
 {
-	return now_ns() < c->blocked_until;
+	return now_ns() < c->blocked_until || now_ns() < c->refused_until;
 }
 
 /* Returns false if the query is to be put off. */
@@ -117,11 +118,12 @@ static bool serve(struct catcher *c, const struct caught_query *query, bool may_
 	n = c->answer(c->userdata, query, may_defer, answer);
 	r = n && n != DNS_LATER ? look_up_queue_answer(&c->queue, query, answer, n) : 0;
 	*c->n_unsent += r < 0;
-	if (r == -EPERM && !c->was_dropped)
-		log_warning(
-			"dns: the firewall drops vipd's answers to caught look-ups; let out UDP "
-			"from port 53 to loopback and to the bridges of containers");
-	c->was_dropped |= r == -EPERM;
+	if (r == -EPERM && !query->is_own) {
+		c->refused_link = query->link;
+		c->refused_until = now_ns() + BLOCK_LASTS;
+	} else if (r == 0 && query->link == c->refused_link) {
+		c->refused_until = 0;
+	}
 	return n != DNS_LATER;
 }
 

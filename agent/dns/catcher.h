@@ -7,6 +7,7 @@
  * An answer to one of the host's programs comes by loopback with the server's address, which some firewalls drop. The rules
  * that disguise it cost every packet some time. So a host gets them only when a test has shown that it needs them, and
  * keeps them until vipd starts again. The test precedes an answer, once a second for each server that programs ask.
+ * So for up to a second after such a firewall has come, an answer can be lost, and its client asks again.
  */
 #include <systemd/sd-event.h>
 
@@ -36,5 +37,5 @@ void catcher_retry(struct catcher *c);
  * disguise until it hears that the rules were written, or could not be. Call catcher_retry() then. */
 bool catcher_wants_disguise(const struct catcher *c);
 void catcher_set_disguised(struct catcher *c);
-/* Returns whether the firewall has lately dropped the answers in spite of the disguise. */
+/* Returns whether the firewall has lately dropped answers in spite of the disguise, or those to containers. */
 bool catcher_is_blocked(const struct catcher *c);

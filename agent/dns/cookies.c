@@ -2,6 +2,7 @@
 #include "agent/dns/cookies.h"
 
 #include <arpa/nameser.h>
+#include <poll.h>
 #include <sys/socket.h>
 
 #include "agent/dns/dns_message.h"
@@ -9,6 +10,10 @@
 
 /* The least time between two queries to a server. c-ares takes 120 s to accept that cookies have stopped. */
 #define ASK_PAUSE (10 * NSEC_PER_SEC)
+/* A wrongly made-up cookie costs a new client that time. So it needs a reply of at most this age, and waits so many
+ * milliseconds for one. All look-ups wait meanwhile, so a slower server is asked only after ASK_PAUSE. */
+#define FRESH NSEC_PER_SEC
+#define WAIT_MS 20
 
 static void hang_up(struct cookie_server *s)
 {
@@ -55,7 +60,7 @@ static void ask(struct cookie_server *s, nsec_t now)
 		(void)send(s->socket, query, sizeof(query) - 1, 0);
 }
 
-/* A refusal or a failure without a cookie proves nothing, since it may come from a proxy before the server. */
+/* A server that gives cookies also puts one into a refusal or a failure. */
 static void take_reply(struct cookie_server *s)
 {
 	uint8_t reply[DNS_ANSWER_MAX];
@@ -70,8 +75,7 @@ static void take_reply(struct cookie_server *s)
 	for (int i = 0; ns_parserr(&m, ns_s_ar, i, &rr) == 0; i++)
 		has_cookie |= ns_rr_type(rr) == ns_t_opt &&
 			      dns_has_server_cookie(ns_rr_rdata(rr), ns_rr_rdlen(rr));
-	if (has_cookie || ns_msg_getflag(m, ns_f_rcode) == ns_r_noerror)
-		s->has_stopped = !has_cookie;
+	s->has_stopped = !has_cookie;
 }
 
 bool cookies_come_from(
@@ -83,8 +87,13 @@ bool cookies_come_from(
 		return false;
 	s = s ?: add(c, server);
 	take_reply(s);
-	if (!s->asked_at || now - s->asked_at >= ASK_PAUSE)
-		ask(s, now);
+	if (s->asked_at && now - s->asked_at < (has_server_part || s->is_slow ? ASK_PAUSE : FRESH))
+		return !s->has_stopped;
+	ask(s, now);
+	if (!has_server_part && s->socket >= 0) {
+		s->is_slow = poll(&(struct pollfd){s->socket, POLLIN}, 1, WAIT_MS) == 0;
+		take_reply(s);
+	}
 	return !s->has_stopped;
 }
 

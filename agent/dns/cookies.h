@@ -11,6 +11,9 @@
  * They would then discard its real answers for good. So while such queries come, vipd asks the server itself now and then,
  * for the root's name servers. Servers whose cookies it has never seen get no such query.
  *
+ * If a server stops giving cookies, a new client can get a made-up one for another second. With a slow server, that can
+ * happen to the first client at any later time.
+ *
  * A client whose first query for vipd's names comes after a renewal is not recognised, unless another client was.
  * c-ares then discards the answers until it asks for another name, or for two minutes.
  */
@@ -25,12 +28,13 @@ struct cookies {
 	struct cookie_server {
 		struct ip_addr address;
 		bool has_stopped; /* Its last reply to vipd had no cookie. */
+		bool is_slow;     /* Its last reply came too late for a waiting query. */
 		int socket;       /* vipd's last query waits here for its reply; -1 if none does. */
 		nsec_t asked_at;
 	} servers[COOKIES_SERVERS_MAX];
 };
 
-/* Returns whether the answer to a query with a cookie must have one, too. It waits for nothing. */
+/* Returns whether the answer to a query with a cookie must have one, too. It may wait 20 ms for the server. */
 bool cookies_come_from(
 	struct cookies *c, const struct ip_addr *server, bool has_server_part, nsec_t now);
 void cookies_done(struct cookies *c);

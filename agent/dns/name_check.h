@@ -32,8 +32,9 @@
 #define SOME_PROGRAMS_FIX \
 	"let /etc/resolv.conf name only a resolver that asks vipd (docs/start/dns.md)"
 #define ANSWERS_DROPPED \
-	"names of VIPs do not resolve on this node: its firewall drops vipd's answers"
-#define ANSWERS_DROPPED_FIX "let the firewall accept UDP from port 53 on loopback, in and out"
+	"look-ups of VIPs' names fail on this node: its firewall drops vipd's answers"
+#define ANSWERS_DROPPED_FIX \
+	"let the firewall pass UDP from port 53 to loopback and the bridges of containers"
 #define HOSTS_ENTRY_FIX "remove the name from that line"
 
 /* A name in /etc/hosts that is in one of vipd's zones. */

@@ -11,6 +11,7 @@ from caught import FOREIGN, LINK_LOCAL, NAME, SERVER, SERVER6, World, ask, clien
 from cluster import wait_until
 from namespace import inside
 from nat_paths import RULES
+from timing import wait_in_time
 
 ALL_PROTOCOLS = 3
 CLIENT_PART, SERVER_PART = b"12345678", b"\1\0\0\0 from BIND  "
@@ -74,15 +75,20 @@ def test_cookies_are_those_of_the_server(world):
         assert cookie_for(place, SERVER, made_up) == made_up
         assert cookie_for(place, SERVER, b"") == cookie_for(place, SERVER6, renewed) == b""
     assert cookie_for(node, "127.0.0.61", made_up) == b""
-    assert len(provider.seen) == 1 and not world.leaks()
+    assert provider.seen and all(message[12] == 0 for message in provider.seen), "vipd asks only for the root"
 
 
-def test_cookies_end_with_those_of_the_server(world):
+@pytest.mark.parametrize("rcode", [0, 5], ids=["answering", "refusing"])
+def test_cookies_end_with_those_of_the_server(world, rcode):
     """Otherwise clients would go on discarding the answers of a server that has replaced BIND."""
-    world.provider.additional = lambda section: edns(b"")
+    node, provider = world.node, world.provider
+    provider.additional = lambda section: edns(section[15:23] + SERVER_PART)
     world.start()
-    wait_until(lambda: cookie_for(world.node, SERVER, CLIENT_PART + SERVER_PART) == b"", "vipd has asked the server")
-    assert cookie_for(world.node, SERVER, CLIENT_PART) == b""
+    assert cookie_for(node, SERVER, CLIENT_PART + SERVER_PART)
+    wait_until(lambda: provider.seen, "vipd has asked the server")
+    provider.additional, provider.rcode = lambda section: edns(b""), rcode
+    wait_in_time(lambda: cookie_for(node, SERVER, CLIENT_PART) == b"", "a new client gets no cookie", 3)
+    assert cookie_for(node, SERVER, CLIENT_PART + SERVER_PART) == b""
 
 
 @pytest.mark.parametrize("ipv6, name", [("yes", "tailscale"), ("no", "wg-quick")])
@@ -103,14 +109,16 @@ def test_answers_pass_a_firewall_that_knows_the_servers_link(world, ipv6, name):
     assert not world.leaks()
 
 
-def test_a_firewall_that_drops_all_answers_is_a_problem(world):
+@pytest.mark.parametrize("hook", ["input", "output"])
+def test_a_firewall_that_drops_all_answers_is_a_problem(world, hook):
     node = world.node
-    node.run("nft -f -", input="""table inet t { chain in {
-        type filter hook input priority 0; iif lo udp sport 53 drop; }; }""")
+    place = node if hook == "input" else world.box()
+    node.run("nft -f -", input=f"""table inet t {{ chain c {{
+        type filter hook {hook} priority 0; {"iif lo" if place is node else "oif != lo"} udp sport 53 drop; }}; }}""")
     world.start()
 
     def is_told():
-        ask(node, SERVER, NAME, 0.3)
+        ask(place, SERVER, NAME, 0.3)
         return "its firewall drops vipd's answers" in str(node.status()["problems"])
 
     wait_until(is_told, "status says why")

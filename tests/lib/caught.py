@@ -58,7 +58,7 @@ class Server(contextlib.ExitStack):
     def __init__(self, place, addresses, forward=None):
         super().__init__()
         self.seen, self.sockets, self.stop = [], [], threading.Event()
-        self.additional = lambda section: section
+        self.additional, self.rcode = lambda section: section, 0
         self.upstream = forward and self.enter_context(client(place, forward))
         with inside(place.netns):
             for address in addresses:
@@ -78,7 +78,7 @@ class Server(contextlib.ExitStack):
                 if self.upstream:
                     self.upstream.send(message)
                 end = message.index(b"\0", 12) + 5
-                own = message[:2] + b"\x81" + message[3:end] + self.additional(message[end:])
+                own = message[:2] + bytes([0x81, self.rcode]) + message[4:end] + self.additional(message[end:])
                 s.sendto(self.upstream.recv(2000) if self.upstream else own, peer)
 
 
