@@ -218,7 +218,7 @@ def test_the_rules_of_iptables_go_even_if_it_cannot_print_them(cluster):
                    "the old chains and jumps are gone")
         assert "dport 9" in node.run("nft list chain ip filter VIPD-MINE").stdout
         assert "dport { 22, 443 }" in node.run("nft list chain ip filter INPUT").stdout
-        assert "nat" not in own_tables(node)["ip vipd"], "vipd takes its own old rules for nobody's port mapping"
+        assert "type nat" not in own_tables(node)["ip vipd"], "vipd takes its own old rules for nobody's port mapping"
         node.run("iptables-restore -n", input=saved)
 
 

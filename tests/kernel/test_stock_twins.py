@@ -198,7 +198,7 @@ def test_the_correction_ends_after_the_last_twin(world):
     world.offer("far", pair[:1])
     world.start(audit_interval="1s", drain_timeout="1s")
     before = [world.twins(node, "far", pair[:1])[0] for _ in range(2)]
-    assert "nat" not in own_tables(node)["ip vipd"]
+    assert "type nat" not in own_tables(node)["ip vipd"]
     world.offer("far", pair[1:])
     wait_programmed(world.paper, node)
     before[0].server.sendall(b"!")  # tracking takes this one up from the other end
@@ -213,7 +213,7 @@ def test_the_correction_ends_after_the_last_twin(world):
     world.start(audit_interval="1s")
     world.wait_audits()
     assert_a_last_answer_arrives(newer)
-    wait_until(lambda: "nat" not in own_tables(node)["ip vipd"], "the NAT is gone")
+    wait_until(lambda: "type nat" not in own_tables(node)["ip vipd"], "the NAT is gone")
     for c in before:
         c.assert_works()
 

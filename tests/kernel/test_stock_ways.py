@@ -123,7 +123,7 @@ def test_a_direct_connection_is_a_second_way(world, where):
     with world.pool(V, 3) as old:
         audits = node.status()["kernel"]["audits"]
         wait_until(lambda: node.status()["kernel"]["audits"] >= audits + 2, "audits have seen the VIP's connections")
-        assert not world.shown()["protected"] and "nat" not in own_tables(node)["ip vipd"]
+        assert not world.shown()["protected"] and "type nat" not in own_tables(node)["ip vipd"]
         node.run(FEW)
         with world.pool(world.host.address, 1):
             world.wait_protected(True)
@@ -159,7 +159,7 @@ def test_protection_ends_without_breaking_a_connection(world):
             assert node.status()["firewall"]["protecting"]
     wait_until(lambda: not node.status()["firewall"]["protecting"], "the last socket is gone", 90, 1)
     assert {t for t in own_tables(node) if not t.endswith("-held-names")} == {"ip vipd", "ip6 vipd"}
-    assert "nat" not in own_tables(node)["ip vipd"]
+    assert "type nat" not in own_tables(node)["ip vipd"]
 
 
 @pytest.mark.long
