@@ -376,7 +376,8 @@ def report_beside(cluster, arguments):
                           0.98 if way.startswith("plain") else 0.97)
     for name, build in ("this", ours), ("the other", theirs):
         more = statistics.median(send_look_ups(build["plain host, VIP"][0]) - send_look_ups(without) for _ in range(9))
-        print(f"a foreign look-up takes {more:.1f} us longer with {name} build than without vipd")
+        cost = f"{more * 1000:.0f} more instructions" if arguments.stock else f"{more:.1f} us longer"
+        print(f"a foreign look-up takes {cost} with {name} build than without vipd")
 
 
 @functools.cache
