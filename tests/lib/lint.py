@@ -9,6 +9,7 @@ import functools
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import xml.etree.ElementTree as ElementTree
@@ -17,7 +18,7 @@ EXEMPT = pathlib.Path("tests/lint-exempt.txt")
 # Folders that .gitignore names, and hidden ones except .ci.
 NO_SOURCES = re.compile(r"(build|obj-)[^/]*|debian/[^/]*|(.*/)?(\.(?!ci$)[^/]*|__pycache__)")
 # Each version of clang-format lays code out differently, and each one of clang-tidy has other checks.
-VERSIONS = {"clang-format": "14", "clang-tidy": "14"}
+PROGRAMS = {"clang-format": "clang-format-22", "clang-tidy": "clang-tidy-22"}
 # These get so many files at once, because their start takes long. They judge each file alone all the same.
 BATCHES = {"clang-format": 50, "clang-tidy": 10, "flake8": 50}
 
@@ -65,8 +66,8 @@ def linters(path, build):
         first_line = file.readline(100)
     if path.suffix in (".c", ".h"):
         # -w: the compilers' warnings belong to the build, which knows the options of each compiler.
-        return {"clang-format": ["clang-format", "--dry-run", "--Werror"],
-                "clang-tidy": ["clang-tidy", "--quiet", "-p", commands_for_clang(build), "--extra-arg=-w"]}
+        return {"clang-format": [PROGRAMS["clang-format"], "--dry-run", "--Werror"],
+                "clang-tidy": [PROGRAMS["clang-tidy"], "--quiet", "-p", commands_for_clang(build), "--extra-arg=-w"]}
     if path.suffix == ".py" or re.match(rb"#!.*\bpython", first_line):
         found = {"flake8": [sys.executable, "-m", "flake8", "--jobs=1", "--max-line-length=120"]}
         if path.parts[0] != "tests":
@@ -82,14 +83,14 @@ def linters(path, build):
 
 @functools.cache
 def why_skipped(name):
-    """None if this linter is to run. CI runs any version, so that it never passes without the check."""
-    if name not in VERSIONS or os.environ.get("CI"):
-        return None
-    if f"version {VERSIONS[name]}." not in subprocess.getoutput(f"{name} --version"):
-        return f"{name} is not version {VERSIONS[name]}, which Debian 12 has"
+    """None if this linter is to run. CI never passes without the check."""
+    if name in PROGRAMS and not os.environ.get("CI") and not shutil.which(PROGRAMS[name]):
+        return f"{PROGRAMS[name]} is not installed"
 
 
 def complaint_of(command, paths):
+    if not shutil.which(command[0]):
+        return f"{command[0]} is not installed"
     done = subprocess.run([*command, *paths], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
     said = re.sub(r"(?m)^\d+ warnings? generated\.\n", "", done.stdout).lstrip()
     return (said or f"status {done.returncode}") if done.returncode else ""

@@ -14,9 +14,14 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 pytestmark = pytest.mark.long
 
 
+def gcc():
+    return output("tools/compiler")
+
+
 def set_up(build, options, **variables):
     env = {name: value for name, value in os.environ.items() if not name.endswith("FLAGS")}
-    subprocess.run(["meson", "setup", "--werror", *options, build, ROOT], env={**env, **variables}, check=True)
+    subprocess.run(["meson", "setup", "--werror", *options, build, ROOT], env={**env, "CC": gcc(), **variables},
+                   check=True)
 
 
 def fortify_level(build):
@@ -29,10 +34,10 @@ def fortify_level(build):
 
 
 @pytest.mark.parametrize("options, variables, level", [
-    ([], {}, 2),
-    ([], {"CC": "clang"}, 2),
-    (["--buildtype=plain"], {"CFLAGS": "-O2", "CPPFLAGS": "-D_FORTIFY_SOURCE=3"}, 3),
-    ([], {"CFLAGS": "-Wp,-D_FORTIFY_SOURCE=3"}, 3),
+    ([], {}, 3),
+    ([], {"CC": "clang-22"}, 3),
+    (["--buildtype=plain"], {"CFLAGS": "-O2", "CPPFLAGS": "-D_FORTIFY_SOURCE=2"}, 2),
+    ([], {"CFLAGS": "-Wp,-D_FORTIFY_SOURCE=2"}, 2),
     ([], {"CFLAGS": "-U_FORTIFY_SOURCE"}, 0),
     ([], {"CFLAGS": "-O0"}, 0),
     (["--buildtype=debug"], {}, 0),
@@ -43,17 +48,25 @@ def test_fortify_follows_the_flags(tmp_path, options, variables, level):
     assert fortify_level(tmp_path) == level
 
 
+def test_an_older_compiler_is_refused_with_the_remedy(tmp_path):
+    if int(output("/usr/bin/gcc -dumpversion")) >= 16:
+        pytest.skip("this machine has no older compiler")
+    done = subprocess.run(["meson", "setup", tmp_path, ROOT], env={**os.environ, "CC": "/usr/bin/gcc"}, text=True,
+                          stdout=subprocess.PIPE)
+    assert done.returncode and "CC=$(tools/compiler) meson setup" in done.stdout
+
+
 def test_fortify_of_the_compiler_is_kept(tmp_path):
-    """Ubuntu's gcc sets level 3 whenever it optimizes."""
+    """Ubuntu's gcc sets a level whenever it optimizes."""
     specs = tmp_path / "specs"
-    specs.write_text("*cpp:\n+ %{O2:-D_FORTIFY_SOURCE=3}\n")
-    set_up(tmp_path / "build", ["-Dtests=false"], CC=f"gcc -specs={specs}")
-    assert fortify_level(tmp_path / "build") == 3
+    specs.write_text("*cpp:\n+ %{O2:-D_FORTIFY_SOURCE=2}\n")
+    set_up(tmp_path / "build", ["-Dtests=false"], CC=f"{gcc()} -specs={specs}")
+    assert fortify_level(tmp_path / "build") == 2
 
 
 def test_arenas_are_poisoned_with_gcc(tmp_path):
     """The ring asan uses clang."""
-    set_up(tmp_path, ["-Db_sanitize=address"], CC="gcc")
+    set_up(tmp_path, ["-Db_sanitize=address"])
     subprocess.run(["ninja", "-C", tmp_path, "-j2", "tests/unit/test-arena"], check=True)
     subprocess.run([tmp_path / "tests/unit/test-arena"], check=True)
 
@@ -84,7 +97,8 @@ def test_the_libraries_of_debian_11(tmp_path):
         if link.is_symlink() and (target := link.readlink()).is_absolute():
             link.unlink()
             link.symlink_to(f"{root}{target}")
-    set_up(build, ["--buildtype=plain"], CC=f"/usr/bin/gcc --sysroot={root}", LDFLAGS=f"-Wl,-rpath-link,{libraries}",
+    debians = output("env PATH=/usr/bin:/bin tools/compiler")  # Only Debian's knows its folders below a root.
+    set_up(build, ["--buildtype=plain"], CC=f"{debians} --sysroot={root}", LDFLAGS=f"-Wl,-rpath-link,{libraries}",
            CFLAGS="-Wno-discarded-qualifiers",  # libnl 3.4 lacks some `const`
            PKG_CONFIG_SYSROOT_DIR=str(root), PKG_CONFIG_LIBDIR=f"{root}/usr/lib/{triplet}/pkgconfig")
     assert f"{root}/usr/lib/{triplet}/libjson-c.so" in (build / "build.ninja").read_text()

@@ -10,6 +10,7 @@ from optional import needs
 TOOLS = pathlib.Path(__file__).resolve().parents[2] / "tools"
 STAND_INS = {
     "id": "echo 0",
+    "compiler": "echo asked >>compiler.log",
     "uname": "echo $MACHINE",
     "dpkg-query": "sed 's/^/installed /' installed",
     "apt-cache": """[ -e lists ] && shift && for name; do
@@ -47,8 +48,8 @@ def run(tmp_path):
 def test_all_is_installed_once(run, tmp_path, release):
     done = run(release, "deps", "test", "database")
     assert done.returncode == 0 and "pebble" in done.installed
-    numbered = done.installed & {"libclang-rt-14-dev", "postgresql-15", "libsubid4"}
-    assert len(numbered) == (3 if release == "bookworm" else 0)
+    numbered = done.installed & {"postgresql-15", "libsubid4"}
+    assert len(numbered) == (2 if release == "bookworm" else 0)
     (tmp_path / "lists").unlink()
     assert run(release, "deps", "test", "database").returncode == 0 and not (tmp_path / "lists").exists()
 
@@ -62,6 +63,13 @@ def test_ubuntu_goes_on_without_a_package_of_the_tests(run):
     for _ in range(2):
         done = run("noble", "deps", lacks="pebble")
         assert done.returncode == 0 and "apt has no pebble" in done.stderr and "varnish" in done.installed
+
+
+@pytest.mark.parametrize("name, times", [("build", 2), ("package", 2), ("lint", 0)])
+def test_the_compiler_is_fetched_for_a_build_even_if_no_package_is_missing(run, tmp_path, name, times):
+    (tmp_path / "compiler.log").touch()
+    assert run("bookworm", "deps", name).returncode == run("bookworm", "deps", name).returncode == 0
+    assert len((tmp_path / "compiler.log").read_text().split()) == times
 
 
 def test_the_users_libcurl_stays(run, tmp_path):

@@ -73,16 +73,13 @@ def test_of_several_files_only_those_with_a_fault_fail(lint, linter, suffix, goo
     assert lint(files) == [f"{linter} tests/{name}.{suffix}" for name in "bd"]
 
 
-def test_a_formatter_of_another_version_runs_only_in_ci(lint, tmp_path, monkeypatch):
-    (tmp_path / "build").mkdir()
-    (tmp_path / "build/clang-format").write_text("#!/bin/sh\necho clang-format version 19.1.7; exit 1\n")
-    (tmp_path / "build/clang-format").chmod(0o755)
-    monkeypatch.setenv("PATH", f"{tmp_path}/build", prepend=":")
+def test_a_missing_linter_is_skipped_except_in_ci(lint, tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setenv("CI", "")
-    assert lint({"a.c": "int a;\n"}) == []
-    assert "clang-format is not version 14" in (tmp_path / "build/lint.xml").read_text()
+    assert lint({"a.c": "int  a;\n"}) == []
+    assert "clang-format-22 is not installed" in (tmp_path / "build/lint.xml").read_text()
     monkeypatch.setenv("CI", "true")
-    assert lint({}) == ["clang-format a.c"]
+    assert lint({}) == ["clang-format a.c", "clang-tidy a.c"]
 
 
 def test_what_is_no_fault(lint):

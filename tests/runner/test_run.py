@@ -11,7 +11,7 @@ import pytest
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 STAND_INS = {
-    "deps": "", "meson": "exit 1",
+    "deps": "", "compiler": "echo cc", "meson": "exit 1",
     "guest": 'case "$*" in --which) echo uml ;; --has-nat) exit 1 ;;'
              ' --native*) echo "tools/guest: be root" >&2; exit 1 ;; esac'}
 
