@@ -6,9 +6,11 @@ Those that differ from main come first, and with --changed they are the only one
 BUILD has the compile_commands.json for clang-tidy. REPORT gets a JUnit case for each file and linter."""
 import concurrent.futures
 import functools
+import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -60,14 +62,32 @@ def commands_for_clang(build):
     return folder
 
 
+@functools.cache
+def parsers():
+    """The sources whose headers the fuzz targets include."""
+    texts = (path.read_text() for path in pathlib.Path("tests/fuzz").glob("*.c"))
+    return {pathlib.Path(f"{name}.c") for text in texts for name in re.findall(r'#include "(.*)\.h"', text)}
+
+
+def analyzer(path, build):
+    """The build's command for this file, with GCC's analyzer and without output. The file comes last."""
+    for entry in json.loads(pathlib.Path(build, "compile_commands.json").read_text()):
+        if pathlib.Path(entry["directory"], entry["file"]).resolve() == path.resolve():
+            words = shlex.split(re.split(r" -MD | -c ", entry["command"])[0])
+            words = [re.sub(r"^-I(?!/)", f"-I{entry['directory']}/", word) for word in words]
+            return [*words, "-fanalyzer", "-Werror", "-fdiagnostics-plain-output", "-S", "-o", os.devnull]
+    return ["false"]
+
+
 def linters(path, build):
     """{name: command} for this file. Scripts without a suffix are known by their first line."""
     with path.open("rb") as file:
         first_line = file.readline(100)
     if path.suffix in (".c", ".h"):
         # -w: the compilers' warnings belong to the build, which knows the options of each compiler.
-        return {"clang-format": [PROGRAMS["clang-format"], "--dry-run", "--Werror"],
-                "clang-tidy": [PROGRAMS["clang-tidy"], "--quiet", "-p", commands_for_clang(build), "--extra-arg=-w"]}
+        found = {"clang-format": [PROGRAMS["clang-format"], "--dry-run", "--Werror"],
+                 "clang-tidy": [PROGRAMS["clang-tidy"], "--quiet", "-p", commands_for_clang(build), "--extra-arg=-w"]}
+        return found | ({"analyzer": analyzer(path, build)} if path in parsers() else {})
     if path.suffix == ".py" or re.match(rb"#!.*\bpython", first_line):
         found = {"flake8": [sys.executable, "-m", "flake8", "--jobs=1", "--max-line-length=120"]}
         if path.parts[0] != "tests":

@@ -82,6 +82,14 @@ def test_a_missing_linter_is_skipped_except_in_ci(lint, tmp_path, monkeypatch):
     assert lint({}) == ["clang-format a.c", "clang-tidy a.c"]
 
 
+def test_the_analyzer_reads_what_a_fuzz_target_includes(lint, tmp_path):
+    twice = "#include <stdlib.h>\n\nvoid drop(void *p)\n{\n\tfree(p);\n\tfree(p);\n}\n"
+    assert lint({"a.c": twice}) == []
+    (tmp_path / "tests/fuzz").mkdir()
+    assert lint({"tests/fuzz/fuzz_a.c": '#include "a.h"\n'}, exempt="tests/fuzz/fuzz_a.c") == ["analyzer a.c"]
+    assert "-Werror=analyzer-double-free" in (tmp_path / "build/lint.xml").read_text()
+
+
 def test_what_is_no_fault(lint):
     assert lint({"a.c": CLEANUP, "tests/a.py": UNTYPED + f"\n\nA = '{'a' * 114}'\n", "build/b.c": "int  a;\n"}) == []
 
