@@ -664,7 +664,8 @@ static struct vip_table *read_pools(const struct record *const *records, size_t 
 		list[k] = xcalloc(1, sizeof(*r) + r->n);
 		list[k]->n = r->n - 1;
 		list[k]->bytes[0] = r->bytes[0] - 1;
-		memcpy(list[k++]->bytes + 1, r->bytes + 2, r->n - 2U);
+		memcpy(list[k]->bytes + 1, r->bytes + 2, r->n - 2U);
+		k++; /* Not in the call: GCC 16 evaluates list[k] twice for counted_by. */
 	}
 	t = records_to_table((const struct record *const *)list, k, no_ipv6);
 	for (size_t i = 0; i < k; i++)
