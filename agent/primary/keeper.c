@@ -182,8 +182,6 @@ static struct primary_server describe(
 		.drained = e->drained,
 		.forced = e->forced,
 		.in_kernel = e->in_kernel,
-		.old = notes->primary.old,
-		.reign = notes->primary.reign,
 		.system_id = notes->primary.system_id,
 		.start = notes->primary.start,
 		.copied = notes->primary.copied};
@@ -506,7 +504,7 @@ static void step_own(struct keeper *k, struct name *n, size_t i)
 			  !r.outcome.holder->down &&
 			  (in_doubt || primary_may_follow_another(&own->watch, &n->record, &r.view,
 					       s, (uint64_t)time(NULL))),
-		.reign = standing == STANDING_HOLDS ? primary_reign(&n->record) : 0,
+		.holds = standing == STANDING_HOLDS,
 		.replaced = standing >= STANDING_LOST};
 	if (k->heard)
 		services_set_primary(k->services, i, &words, own->watch.standby_socket);
@@ -565,10 +563,6 @@ static void step_name(struct keeper *k, struct name *n)
 		n->shaky_since = 0;
 	else if (!n->shaky_since)
 		n->shaky_since = now_ns();
-	if (primary_follow_old(&n->record, &r.view)) {
-		k->changed = true;
-		write_soon(k, n);
-	}
 	log_holder(n);
 }
 
@@ -693,10 +687,7 @@ void keeper_set_table(
 		n->text = text;
 		n->vips[n->vips[0] != NULL] = vip;
 	}
-	/*
-	 * Choose the primaries before the kernel gets the table. Otherwise, after an upgrade from a release that kept
-	 * no records of them, their VIPs would briefly refuse clients.
-	 */
+	/* The judge must know of a holder's unchecked restart before the kernel gets the table. */
 	step_names(k);
 	tell_judge(k);
 	timer_at(k->timer, 0);

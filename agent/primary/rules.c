@@ -4,13 +4,6 @@
 #include <limits.h>
 #include <sys/param.h>
 
-/*
- * Earlier releases choose the primary by a counter, the reign, which grows by 1 with each failover. This release tells
- * them its own counter, the term, times this factor, which is more than they can add within one term.
- */
-#define REIGN_STEP 1000
-/* The highest failover counter that is sent to earlier releases, which parse only nine digits. */
-#define REIGN_MAX 999999000
 /* A jump in the delay that a standby reports counts after this time. A real delay needs as long for its second minute. */
 #define DELAY_LASTS (PRIMARY_PROGRESS_EVERY * NSEC_PER_SEC)
 
@@ -160,7 +153,7 @@ static bool got_latest_term(const struct primary_record *r, const struct service
 
 /*
  * Each node bars a holder that lacks data as soon as it sees one. The holder's own node then writes an ordinary
- * bar, which earlier releases obey, too. Nothing else ends the term of a sole holder before the next term begins, so the
+ * bar. Nothing else ends the term of a sole holder before the next term begins, so the
  * record needs no word for the reason.
  */
 static enum primary_standing standing_with_data(
@@ -744,30 +737,5 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 	if (v->cut_off || !is_next(r, v, own, overrules ? holder : NULL))
 		return false;
 	primary_record_give(r, &own->id, wall, "");
-	return true;
-}
-
-/* ---- working with nodes of earlier releases ---- */
-
-uint32_t primary_reign(const struct primary_record *r)
-{
-	return MIN(primary_record_term(r), REIGN_MAX / REIGN_STEP) * REIGN_STEP;
-}
-
-bool primary_follow_old(struct primary_record *r, const struct primary_view *v)
-{
-	const struct primary_server *holder = find_holder(r, v, NULL), *heir = NULL;
-	uint32_t reign = 0;
-
-	if (holder)
-		reign = holder->old ? holder->reign : primary_reign(r);
-	EACH_SERVER (s, v)
-		if (s->old && s->reign > reign && works(v, s)) {
-			heir = s;
-			reign = s->reign;
-		}
-	if (!v->heard || !heir)
-		return false;
-	primary_record_give(r, &heir->id, 0, "");
 	return true;
 }

@@ -83,10 +83,6 @@ struct primary_server {
 	bool drained, forced;
 	/* The kernel sent the name's connections to this server when this vipd started. */
 	bool in_kernel;
-	/* `old` is set if the server's node runs an earlier release, which writes no record. `reign` is the number by
-	 * which such a node claims the name; see primary_reign(). */
-	bool old;
-	uint32_t reign;
 	uint64_t system_id; /* The identifier of the server's database; 0 if it is not known. */
 	struct primary_start start;
 	struct primary_copy copied;
@@ -240,12 +236,3 @@ static inline bool primary_is_unclear(const struct primary_watch *w)
  * standby follows. */
 bool primary_may_follow_another(const struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own, uint64_t wall);
-
-/* ---- working with nodes of earlier releases ---- */
-
-/* Earlier releases give the name to the passing server with the highest `reign`, and add one to that number when their
- * own server takes over. Returns the reign that the holder's node tells them. */
-uint32_t primary_reign(const struct primary_record *r);
-/* Gives the name to a server that has taken it by the rules of an earlier release. Every node calls this. Returns
- * whether the record has changed. */
-bool primary_follow_old(struct primary_record *r, const struct primary_view *v);

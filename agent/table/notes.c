@@ -19,7 +19,7 @@ const struct backend_notes *notes_or_none(const struct backend_notes *n)
 
 static bool words_equal(const struct primary_words *a, const struct primary_words *b)
 {
-	return a->shaky == b->shaky && a->standby == b->standby && a->reign == b->reign &&
+	return a->shaky == b->shaky && a->standby == b->standby && a->holds == b->holds &&
 	       a->behind == b->behind && a->astray == b->astray && a->replaced == b->replaced &&
 	       a->unclear == b->unclear && a->full == b->full && a->old == b->old &&
 	       a->system_id == b->system_id && a->detached == b->detached && a->data == b->data &&

@@ -53,12 +53,10 @@ struct primary_words {
 	bool unclear; /* The server's check has told no role for a while. */
 	bool full;    /* The server has had no free connection slot for PRIMARY_FULL_AFTER. */
 	bool astray;  /* The holder works, but this standby might be following another server. */
-	/* Nodes of earlier releases do not know the record of holders (primary/record.h). They choose the server with
-	 * the highest `reign`, which is 0 if the server does not have the name. */
-	uint32_t reign;
-	bool replaced; /* Nodes of earlier releases must not give the name to this server. */
-	/* A node of an earlier release has written `reign` and `replaced`. Otherwise they are derived from the
-	 * record. */
+	bool holds;   /* The record (primary/record.h) names this server as the holder. */
+	/* The server has lost the name, or is barred. */
+	bool replaced;
+	/* The words are from a state file of a release that kept no records, so they are not derived from one. */
 	bool old;
 	/* PostgreSQL's system identifier, which a primary shares with its standbys, and with no database that was made
 	 * anew. It is 0 if the check tells none. */

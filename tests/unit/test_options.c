@@ -40,9 +40,8 @@ static void test_lines_of_a_file(void **state)
 			"service tcp 1 a:1 a 9\nwith backup=yes weight=100 affinity=client "
 			"prefer=zone\n"},
 		{"primary = true\ncheck = /bin/true\n",
-			"service tcp 1 a:1 a 9 new\nwith primary=yes shaky=yes says=ok\n"},
-		{"primary = Any\n", "service tcp 1 a:1 a 9 new\nwith primary=yes primary=any "
-				    "shaky=yes says=ok\n"},
+			"service tcp 1 a:1 a 9 new\nwith primary=yes says=ok\n"},
+		{"primary = Any\n", "service tcp 1 a:1 a 9 new\nwith primary=any says=ok\n"},
 		{"primary = any\nprotocol = udp\n",
 			"f:1: [a]: primary = any needs a check for UDP\n"},
 		{"primary = all\n", "f:3: primary: \"all\" is neither yes nor no nor any\n"},
@@ -74,7 +73,7 @@ static void test_a_document_keeps_its_meaning(void **state)
 {
 	static const char text[] = "address 10.0.0.5\nzone r1\n"
 				   "service tcp 1 a:1 a 9 ok\nat 10.0.0.50\n"
-				   "with primary=yes weight=3 shaky=yes reign=2,1,0\n"
+				   "with primary=yes weight=3 holds=yes says=shaky\n"
 				   "service tcp 2 b:2 b 9\n";
 	/* The reader must skip lines and options that a later version may add. */
 	AUTO_FREE char *later = xasprintf("%swith future=1\nthing tcp 3\nwith weight=9\n", text);
@@ -85,6 +84,31 @@ static void test_a_document_keeps_its_meaning(void **state)
 	again = offered_to_text(&l);
 	assert_string_equal(again, text);
 	offered_done(&l);
+}
+
+static void test_stored_words_of_primaries_keep_their_meaning(void **state)
+{
+	static const char *const rows[][2] = {
+		{"primary=yes reign=2000,1,0 says=ok", "primary=yes holds=yes says=ok"},
+		{"primary=yes primary=any shaky=yes says=standby", "primary=any says=standby"},
+		{"primary=yes shaky=yes replaced=yes says=ok", "primary=yes replaced=yes says=ok"},
+		{"primary=yes shaky=yes reign=2,1,0", "primary=yes holds=yes shaky=yes"},
+		{"primary=yes shaky=yes reign=0,0,0,1 replaced=yes",
+			"primary=yes replaced=yes shaky=yes"},
+	};
+	static const char head[] = "address 10.0.0.5\nservice tcp 1 a:1 a 9 ok\nwith";
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		AUTO_FREE char *stored = xasprintf("%s %s\n", head, rows[i][0]);
+		AUTO_FREE char *wanted = xasprintf("%s %s\n", head, rows[i][1]);
+		AUTO_FREE char *again = nullptr;
+		struct offered_list l;
+
+		offered_from_text(&l, stored, strlen(stored));
+		again = offered_to_text(&l);
+		assert_string_equal(again, wanted);
+		offered_done(&l);
+	}
 }
 
 /* Returns the table for nodes that publish one of these documents each. The nodes with a bit in `down` are down. */
@@ -195,6 +219,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_lines_of_a_file),
 		cmocka_unit_test(test_a_document_keeps_its_meaning),
+		cmocka_unit_test(test_stored_words_of_primaries_keep_their_meaning),
 		cmocka_unit_test(test_a_living_node_that_finds_it_healthy_speaks_for_a_machine),
 		cmocka_unit_test(test_labels_and_fault_domains_of_a_document),
 		cmocka_unit_test(test_labels_and_fault_domains_of_a_stream),

@@ -168,7 +168,7 @@ static void run(struct group *g, const char *answers)
 	for (size_t i = 0; i < N; i++) {
 		struct primary_attempt a = g->attempts[i];
 
-		if (g->servers[i].old || g->servers[i].unwatched)
+		if (g->servers[i].unwatched)
 			continue;
 		a.socket = answers[i] == '.' ? 0 : a.socket;
 		a.at = g->wall * NSEC_PER_SEC;
@@ -176,7 +176,6 @@ static void run(struct group *g, const char *answers)
 		primary_step(&g->watches[i], &g->record, &g->view, &g->servers[i], g->wall);
 		g->servers[i].copied = g->watches[i].told;
 	}
-	primary_follow_old(&g->record, &g->view);
 }
 
 /* Calls run() with `answers`, and checks the decision. `wanted` has a character for each server: '1' gets new
@@ -434,24 +433,6 @@ static void test_a_node_that_has_not_heard_keeps_its_kernel(void **state)
 	assert_true(primary_has_heard(true, 2, 4, false));
 	assert_false(primary_has_heard(false, 4, 4, false));
 	assert_true(primary_has_heard(false, 0, 4, true));
-}
-
-static void test_servers_of_earlier_releases_are_followed(void **state)
-{
-	struct group *g = *state;
-
-	g->servers[0].old = g->servers[1].old = true;
-	expect(g, "p-s", PRIMARY_UNTAKEN, "000");
-	g->servers[0].reign = 7;
-	expect(g, "p-s", PRIMARY_SERVED, "1xx");
-	g->servers[1].reign = 8;
-	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
-	expect(g, "--p", PRIMARY_SERVED, "xx1");
-	assert_true(primary_reign(&g->record) > 8);
-	/* Server 1 was cut off, and has not heard yet that server 2 has taken over. */
-	expect(g, "-p-", PRIMARY_BARRED, "xx0");
-	g->servers[1].reign = primary_reign(&g->record) + 1;
-	expect(g, "-pp", PRIMARY_DOUBLED, "x1x");
 }
 
 /* ---- a holder that comes back with another database ---- */
@@ -1093,7 +1074,6 @@ int main(void)
 		TEST(test_a_conflict_waits_for_a_demotion),
 		TEST(test_with_any_the_holder_stays),
 		TEST(test_a_node_that_has_not_heard_keeps_its_kernel),
-		TEST(test_servers_of_earlier_releases_are_followed),
 		TEST(test_another_database_is_barred_until_the_first_is_back),
 		TEST(test_a_node_needs_no_written_bar_to_avoid_another_database),
 		TEST(test_a_promotion_outranks_a_database_that_is_back),

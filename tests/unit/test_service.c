@@ -272,12 +272,13 @@ static void test_backup_if_primary(void **state)
 
 static void test_the_state_of_an_earlier_release(void **state)
 {
-	static const char rest[] = "tcp 1 a:1 a 9 ok\nwith primary=yes reign=1,1,0\n"
-				   "from 00000000000000ab http:/primary\ntarget 172.17.0.2 80\n"
+	static const char rest[] = "from 00000000000000ab http:/primary\ntarget 172.17.0.2 80\n"
 				   "service tcp 1 b:1 b 9 bad\nwith backup=yes\n"
 				   "from 00000000000000ab /bin/false\n";
-	AUTO_FREE char *text = xasprintf("address 10.0.0.5\noffer %s", rest);
-	AUTO_FREE char *wanted = xasprintf("address 10.0.0.5\nservice %s", rest);
+	AUTO_FREE char *text = xasprintf(
+		"address 10.0.0.5\noffer tcp 1 a:1 a 9 ok\nwith primary=yes reign=1,1,0\n%s", rest);
+	AUTO_FREE char *wanted = xasprintf(
+		"address 10.0.0.5\nservice tcp 1 a:1 a 9 ok\nwith primary=yes holds=yes\n%s", rest);
 	AUTO_FREE char *again = NULL;
 	struct offered_list l;
 

@@ -46,7 +46,7 @@ static json_object *server_view(const struct daemon *d, const struct primary_rep
 	put_address(o, "address", &s->id.address);
 	put_int(o, "port", s->id.port);
 	put_bool(o, "holds", standing == STANDING_HOLDS);
-	put_string(o, "barred", s->old ? NULL : why_primary_bar(standing));
+	put_string(o, "barred", why_primary_bar(standing));
 	put_string(o, "check", check_word(r, i));
 	put_string(o, "output", said);
 	put_bool(o, "drained", s->drained);

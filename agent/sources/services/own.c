@@ -233,12 +233,12 @@ static void on_checked(void *userdata)
 		if (!service->check)
 			continue;
 		/* `shaky` tells other nodes that a database primary may be failing. A slow check sets it only while the
-		 * VIP leads to this server (`reign`). So a slow server can get the VIP, but loses it to a newly
+		 * VIP leads to this server (`holds`). So a slow server can get the VIP, but loses it to a newly
 		 * promoted one. */
 		service->slow = results[at].slow;
 		service->words.shaky =
 			service->options.primary &&
-			(results[at].shaky || (service->slow && service->words.reign));
+			(results[at].shaky || (service->slow && service->words.holds));
 		service->words.standby = service->options.primary && results[at].standby;
 		service->words.system_id = service->options.primary ? results[at].system_id : 0;
 		service->words.start = results[at].start;
@@ -261,7 +261,7 @@ void own_services_set_primary(
 	struct offered *service = &o->list.list[i];
 	struct primary_words *w = &service->words;
 
-	if (!w->old && w->reign == now->reign && w->replaced == now->replaced &&
+	if (!w->old && w->holds == now->holds && w->replaced == now->replaced &&
 		w->behind == now->behind && w->astray == now->astray &&
 		w->unclear == now->unclear && w->full == now->full &&
 		w->detached == now->detached && w->data == now->data &&

@@ -231,7 +231,7 @@ bool offered_lacks_primary(const struct offered_list *l, const struct offered *o
 static bool may_be_primary(const struct offered *o)
 {
 	if (o->options.primary == PRIMARY_ANY)
-		return o->words.reign;
+		return o->words.holds;
 	return o->state == OFFERED_UNTRIED ||
 	       (o->state == OFFERED_PASSES && (!o->words.shaky || o->slow));
 }

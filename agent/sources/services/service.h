@@ -27,8 +27,8 @@
  *	sick				see offered.sick
  *
  * The number says when the file was written, in s since 1970. A service with a check has one more word for the last
- * result: "new", "never" (only failures), "ok" or "bad". Readers take "offer" for "service": 0.10.0 sends that word, and
- * state files have it.
+ * result: "new", "never" (only failures), "ok" or "bad". Readers take "offer" for "service": state files up to 0.10.0
+ * have that word.
  *
  * A service that tags offer (sources/local/) has the word "tagged", and more lines. Its last word can
  * also be "stop", or "wrong" if it only tells of a mistake. claims.h explains the last line:

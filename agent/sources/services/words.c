@@ -13,18 +13,17 @@ static const char *check_word(const struct primary_words *w)
 
 void words_write(FILE *f, const struct backend_options *options, const struct primary_words *w)
 {
-	bool any = options->primary == PRIMARY_ANY;
 	char text[OPTIONS_TEXT_MAX];
 
-	fprintf(f, "with %s%s", any ? "primary=yes " : "", options_format(options, text));
-	if (w->replaced || (w->shaky && !any) || (!w->reign && !w->old))
-		fputs(" shaky=yes", f);
-	if (w->reign)
-		fprintf(f, " reign=%" PRIu32 ",1,0", w->reign);
+	fprintf(f, "with %s", options_format(options, text));
+	if (w->holds)
+		fputs(" holds=yes", f);
 	if (w->replaced)
 		fputs(" replaced=yes", f);
 	if (!w->old)
 		fprintf(f, " says=%s", check_word(w));
+	else if (w->shaky)
+		fputs(" shaky=yes", f);
 	if (w->behind)
 		fputs(" behind=yes", f);
 	if (w->astray)
@@ -61,10 +60,9 @@ struct primary_words words_read(const char *line)
 		.replaced = strstr(line, " replaced=yes")};
 
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
+	w.holds = strstr(line, " holds=yes") || (reign && reign[strlen(" reign=")] != '0');
 	if (strstr(line, " data="))
 		w.data = strstr(line, " data=lacking") ? DATA_LACKING : DATA_UNCHECKED;
-	if (reign)
-		(void)sscanf(reign, " reign=%9" SCNu32, &w.reign);
 	if (system_id)
 		(void)sscanf(system_id, " system=%20" SCNu64, &w.system_id);
 	if (start && sscanf(start, " start=%20" SCNu64 ",%20" SCNu64 ",%20" SCNu64, &w.start.run,

@@ -3,15 +3,14 @@
 /*
  * What a node's document says about a server with `primary`, in the line "with" after its options. Pure.
  *
- *	with primary=yes primary=any shaky=yes reign=3000,1,0 replaced=yes says=ok|shaky|standby behind=yes astray=yes unclear=yes full=yes system=ID
+ *	with primary=yes|any holds=yes replaced=yes says=ok|shaky|standby behind=yes astray=yes unclear=yes full=yes system=ID
  *		detached=yes start=RUN,STORED,APPLIED copied=TERM,STORED data=unchecked|lacking
  *
- * `says` and the words after it have the real result of the server's check. The words before it make nodes of earlier
- * releases choose the holder that the record names (primary/record.h). Such nodes skip "primary=any", never use a
- * server that is shaky without a reign, and choose the higher of two reigns that end with "1,0".
+ * The holder is the server that gets the name's connections (primary/record.h). A shaky server's last check has failed
+ * or is slow.
  *
- * The holder is the server that gets the name's connections. A reign is the number by which earlier releases claim the
- * name. A shaky server's last check has failed or is slow.
+ * Up to 0.11.0, a line has "reign=N" with N above 0 in place of "holds=yes". Up to 0.3.0, it lacks `says`, and may have
+ * "shaky=yes". Such a line is written without `says` until the record has taken its content.
  */
 #include <stdio.h>
 
