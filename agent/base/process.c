@@ -243,11 +243,12 @@ static void *drop_and_spawn(void *userdata)
 
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 || syscall(SYS_capset, &head, none) < 0)
 		u->not_dropped = errno;
-	u->result = spawn(u->process, u->options, u->in);
+	else
+		u->result = spawn(u->process, u->options, u->in);
 	return NULL;
 }
 
-/* An operator's copy of an older unit forbids capset(). That is no reason to fail all checks. */
+/* Starts nothing if the capabilities cannot be dropped. */
 static int spawn_unprivileged(struct process *p, const struct process_options *o, int in)
 {
 	static bool told;
@@ -259,11 +260,11 @@ static int spawn_unprivileged(struct process *p, const struct process_options *o
 		return -r;
 	pthread_join(thread, NULL);
 	if (u.not_dropped && !told)
-		log_warning("checks keep vipd's capabilities: capset: %s; add SystemCallFilter=capset "
-			    "to vipd.service",
+		log_warning("vipd runs no check's program, because it cannot drop its capabilities: %s; "
+			    "add SystemCallFilter=capset to vipd.service",
 			strerror(u.not_dropped));
 	told |= u.not_dropped != 0;
-	return u.result;
+	return u.not_dropped ? -u.not_dropped : u.result;
 }
 
 static int open_files(struct process *p)

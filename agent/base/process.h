@@ -23,7 +23,7 @@ struct process_options {
 	const char *input;              /* copied; NULL: none */
 	const char *const *environment; /* NULL: vipd's */
 	nsec_t time_limit;              /* then it is killed, with all that it has started */
-	bool unprivileged;              /* it gets no capabilities */
+	bool unprivileged;              /* it gets no capabilities, or else is not started */
 	bool ends_children;             /* what it has started is killed when it ends */
 	int channel;                    /* a descriptor that the program gets as number 3; 0: none */
 	/* Standard output and errors go to one pipe, and the result's `output` has only the first and last 4 KiB. The result
