@@ -499,27 +499,23 @@ static int list_rules(
 }
 
 /*
- * Removes a chain that a vipd has made through iptables, and the jumps to it. That may take several transactions: vipd
- * 0.2.0 could leave thousands of jumps, one for each periodic check at which it overlooked the existing ones. If
- * another program's rule refers to the chain, the chain is only emptied.
+ * Removes a chain that a vipd has made through iptables, and the jumps to it. If another program's rule refers to the
+ * chain, the chain is only emptied.
  */
 static int sweep_chain(
 	struct nft *n, uint8_t family, const struct nftnl_chain *c, struct listing *l)
 {
 	const char *parent = rules_parent_of(table_of(c), name_of(c));
 	struct nft_writer w;
-	int r;
+	int r = list_rules(n, c, parent, l);
 
-	do {
-		r = list_rules(n, c, parent, l);
-		if (r < 0)
-			return r;
-		w = begin(n, family, table_of(c));
-		nft_put_rule_removal(&w, name_of(c), 0);
-		for (size_t i = 0; i < l->n_jumps; i++)
-			nft_put_rule_removal(&w, parent, l->jumps[i]);
-		r = commit(n, &w);
-	} while (r == 0 && l->n_jumps > 0);
+	if (r < 0)
+		return r;
+	w = begin(n, family, table_of(c));
+	nft_put_rule_removal(&w, name_of(c), 0);
+	for (size_t i = 0; i < l->n_jumps; i++)
+		nft_put_rule_removal(&w, parent, l->jumps[i]);
+	r = commit(n, &w);
 	if (r == 0) {
 		w = begin(n, family, table_of(c));
 		nft_put_chain_removal(&w, name_of(c));

@@ -148,7 +148,7 @@ struct found {
 	size_t n_rules;
 	size_t n_jumps;  /* from the parent */
 	bool first;      /* one of them is the parent's first rule */
-	size_t n_plain;  /* jumps with another condition; see plain_condition() */
+	size_t n_udp_jumps; /* see UDP_JUMP */
 	size_t n_parent; /* rules of the parent seen so far */
 };
 
@@ -172,20 +172,17 @@ static bool line_is(const char *line, const char *text)
 	return strlen(text) == n && strncmp(line, text, n) == 0;
 }
 
-/* The condition of the jumps that saved rules may have. A second jump to a chain that flips the mark would undo the
+/* 0.11.0's jump to the chains with `reroutes`. It must go: a second jump to a chain that flips the mark would undo the
  * first. */
-static const char *plain_condition(const struct chain *c)
-{
-	return c->reroutes ? "-p udp -m ipvs --ipvs " : "";
-}
+#define UDP_JUMP "-p udp -m ipvs --ipvs -j %s"
 
 static void read_line(
 	const struct chain *c, const struct rules *want, const char *line, struct found *f)
 {
-	char plain[64], declaration[64], buffer[RULE_MAX];
+	char udp_jump[64], declaration[64], buffer[RULE_MAX];
 	const char *rest;
 
-	snprintf(plain, sizeof(plain), "%s-j %s", plain_condition(c), c->name);
+	snprintf(udp_jump, sizeof(udp_jump), UDP_JUMP, c->name);
 	snprintf(declaration, sizeof(declaration), ":%s ", c->name);
 	if (strncmp(line, declaration, strlen(declaration)) == 0)
 		f->declared = true;
@@ -201,8 +198,8 @@ static void read_line(
 		if (line_is(rest, want->jump)) {
 			f->n_jumps++;
 			f->first |= f->n_parent == 0;
-		} else if (line_is(rest, plain)) {
-			f->n_plain++;
+		} else if (c->reroutes && line_is(rest, udp_jump)) {
+			f->n_udp_jumps++;
 		}
 		f->n_parent++;
 	}
@@ -289,7 +286,7 @@ bool rules_find_internal(const char *saved, struct bridges *internal)
 
 static bool jump_is_right(const struct found *f)
 {
-	return f->n_jumps == 1 && f->first && !f->n_plain;
+	return f->n_jumps == 1 && f->first && !f->n_udp_jumps;
 }
 
 static bool is_complete(const struct found *f)
@@ -302,8 +299,8 @@ static void delete_jumps(
 {
 	for (size_t i = 0; i < f->n_jumps; i++)
 		fprintf(out, "-D %s %s\n", c->parent, want->jump);
-	for (size_t i = 0; i < f->n_plain; i++)
-		fprintf(out, "-D %s %s-j %s\n", c->parent, plain_condition(c), c->name);
+	for (size_t i = 0; i < f->n_udp_jumps; i++)
+		fprintf(out, "-D %s " UDP_JUMP "\n", c->parent, c->name);
 }
 
 static void write_chain(

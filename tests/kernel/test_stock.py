@@ -203,12 +203,12 @@ def test_a_table_that_others_touch_is_repaired_at_once(cluster):
 
 @pytest.mark.long
 def test_the_rules_of_iptables_go_even_if_it_cannot_print_them(cluster):
-    """Version 0.2.0 then added a jump at each audit. Saved rules can bring the chains back later."""
+    """Saved rules can repeat a jump, and can bring the chains back later."""
     node = cluster.nodes[0]
     start_with_iptables(node)
     node.stop_vipd()
     saved = node.run("iptables-save -t nat").stdout
-    node.run("iptables-restore -n", input="*filter\n" + f"-I INPUT {JUMP.replace('$six', '')}\n" * 2500 + "COMMIT\n")
+    node.run("iptables-restore -n", input="*filter\n" + f"-I INPUT {JUMP.replace('$six', '')}\n" * 3 + "COMMIT\n")
     node.run("iptables -N VIPD-MINE; iptables -A VIPD-MINE -p udp --dport 9 -j DROP; iptables -A INPUT -j VIPD-MINE")
     node.run(["nft", "add rule ip filter INPUT ct state established,related tcp dport { 22, 443 } accept"])
     assert "incompatible" in node.run("iptables-save").stdout
@@ -230,7 +230,7 @@ def test_rules_of_iptables_removed_by_hand_are_repaired(cluster):
     for damage in [
         ["-t nat -F", "-F VIPD-INPUT"],
         [f"-D INPUT {JUMP}"],
-        ["-I INPUT -p tcp --dport 9 -j ACCEPT", "-A INPUT -j VIPD-INPUT"],
+        ["-I INPUT -p tcp --dport 9 -j ACCEPT", f"-A INPUT {JUMP}"],
     ]:
         iptables(node, damage)
         wait_until(lambda: node.status()["firewall"]["repairs"] >= repairs + 2, f"repaired and counted: {damage}")
@@ -392,13 +392,12 @@ def test_open_connections_outlive_every_switch(cluster, router):
         router.run(f"sysctl -qw {FORWARDING.format(int(on))}")
         wait_masquerading(router, on, on)
         talk()
-    # An upgrade: version 0.1.0 always masquerades, and has a plain jump.
+    # A change from rules of iptables that always masquerade.
     new = own_tables(router)
     router.stop_vipd()
     router.run("nft delete table ip vipd; nft delete table ip6 vipd")
     start_with_iptables(router, **paper.options, masquerade="yes")
     router.stop_vipd()
-    iptables(router, ["-R INPUT 1 -j VIPD-INPUT"])
     talk()
     router.start_vipd(**paper.options)
     wait_masquerading(router, False, False)

@@ -25,7 +25,6 @@
 	"0x100000/0x100000\n"                                                               \
 	"-A VIPD-PREROUTING -m set --match-set vipd dst,dst -j ACCEPT\nCOMMIT\n"
 #define JUMP "-m set --match-set vipd-ip dst -j VIPD-INPUT\n"
-#define PLAIN_JUMP "-j VIPD-INPUT\n"
 #define FILTER_RULES                                                 \
 	"-A VIPD-INPUT -m set --match-set vipd dst,dst -j RETURN\n"  \
 	"-A VIPD-INPUT -m set ! --match-set vipd-ip dst -j RETURN\n" \
@@ -83,24 +82,6 @@ static void test_jump_is_moved_to_the_head(void **state)
 
 	assert_non_null(strstr(text, "-D INPUT " JUMP "-D INPUT " JUMP "-I INPUT 1 " JUMP));
 	free(text);
-}
-
-/* That of version 0.1.0: alone, and beside the right one. */
-static void test_a_plain_jump_goes(void **state)
-{
-	char *alone =
-		script(&options, NAT FILTER_HEAD "-A INPUT " PLAIN_JUMP FILTER_RULES "COMMIT\n");
-	const char *both =
-		NAT FILTER_HEAD "-A INPUT " JUMP "-A INPUT " PLAIN_JUMP FILTER_RULES "COMMIT\n";
-	char *beside = script(&options, both), *removal;
-
-	assert_non_null(strstr(alone, FILTER_RULES "-D INPUT " PLAIN_JUMP "-I INPUT 1 " JUMP));
-	assert_non_null(strstr(beside, "-D INPUT " JUMP "-D INPUT " PLAIN_JUMP "-I INPUT 1 " JUMP));
-	assert_int_equal(rules_removal(AF_INET, both, &removal), 0);
-	assert_non_null(strstr(removal, "-D INPUT " JUMP "-D INPUT " PLAIN_JUMP "-X VIPD-INPUT\n"));
-	free(alone);
-	free(beside);
-	free(removal);
 }
 
 /* A chain of the same name in another table is not ours. */
@@ -243,7 +224,6 @@ int main(void)
 		cmocka_unit_test(test_from_nothing),
 		cmocka_unit_test(test_missing_rule),
 		cmocka_unit_test(test_jump_is_moved_to_the_head),
-		cmocka_unit_test(test_a_plain_jump_goes),
 		cmocka_unit_test(test_tables_are_told_apart),
 		cmocka_unit_test(test_without_masquerade),
 		cmocka_unit_test(test_ipv6_has_its_own_sets),
