@@ -22,8 +22,6 @@ static void test_there_and_back(void **state)
 	assert_string_equal(n.version, "1.2.3");
 	assert_string_equal(n.name, "web-1");
 	assert_true(n.master);
-	/* 0.10.0 reads the byte of features. */
-	assert_non_null(memmem(bytes, len, (const uint8_t[]){5, 1, 7}, 3));
 	assert_int_equal(n.n_addresses, 3);
 	for (size_t i = 0; i < 3; i++)
 		assert_int_equal(ip_addr_cmp(&n.addresses[i], &own[i]), 0);

@@ -6,12 +6,10 @@ enum {
 	META_IPV6 = 2,
 	META_VERSION = 3,
 	META_ROLE = 4,
-	META_FEATURES = 5,
+	/* 0.11.0 sends the type 5, so it cannot get a new meaning yet. */
 	META_NAME = 6
 };
 enum { ROLE_MASTER = 1, ROLE_LEAVING = 2, ROLE_FOR_GOOD = 4 }; /* a bit each */
-/* Only 0.10.0 reads this byte. Without it, such a node takes this one for too old to tell its problems. */
-enum { ALL_FEATURES = 7 };
 
 static void meta_put(uint8_t *out, size_t *n, uint8_t type, const void *bytes, size_t n_bytes)
 {
@@ -26,13 +24,11 @@ static void meta_put(uint8_t *out, size_t *n, uint8_t type, const void *bytes, s
 size_t metadata_encode(
 	const struct overlay_view *v, const char *version, uint8_t out[static GOSSIP_METADATA_MAX])
 {
-	static const uint8_t features = ALL_FEATURES;
 	const uint8_t role = (v->master ? ROLE_MASTER : 0) | (v->leaving ? ROLE_LEAVING : 0) |
 			     (v->for_good ? ROLE_FOR_GOOD : 0);
 	size_t n = 0;
 
 	meta_put(out, &n, META_VERSION, version, strlen(version));
-	meta_put(out, &n, META_FEATURES, &features, sizeof(features));
 	if (*v->name)
 		meta_put(out, &n, META_NAME, v->name, strlen(v->name));
 	if (role)
