@@ -22,11 +22,11 @@
 	"'certificate_errors':{'a.org':'refused'},"                                            \
 	"'holds':'10.0.0.50','holds_since':5,'address_error':'four',"                          \
 	"'holds6':'fd00::50','holds6_since':6,'address6_error':'six',"                         \
-	"'holds_mac':'02:00:00:00:00:01','refuses_others':true,"                               \
+	"'holds_mac':'02:00:00:00:00:01','holder_beyond':'b','refuses_others':true,"           \
 	"'no_carrier':true,'no_gateway':true,'only_errors':{'f':true},'clients_since':7}"
 #define NODE                                                                          \
 	"{'role':'*','address':'10.0.0.1','external':'192.0.2.1','own':['10.0.0.1']," \
-	"'selects_vips':true,'ready':true,'drained':true,'networks':['10.0.0.0/24']," \
+	"'ready':true,'drained':true,'networks':['10.0.0.0/24'],"                     \
 	"'uplinks':{'10.0.0.50':'silent'},'pools':{'lb':" POOL "}}"
 /* The members that are written even for a struct pool_report of zeros. */
 #define BARE "'state':'starts','version':0,'error':null,'ports':null"
@@ -85,20 +85,14 @@ static void test_each_flag_has_its_own_field(void **state)
 	}
 }
 
-/* Keys such as "holds_since" and "ready" must be written even with the value 0 or false, because 0.10.0 takes their
- * absence as a sign of an older release. */
 static void test_zero_differs_from_a_missing_key(void **state)
 {
 	const char *text = "{'state':'leaves','version':0,'next':0,'error':null,'ports':null,"
 			   "'holds':'10.0.0.50','holds_since':0,'clients_since':0}";
 	AUTO_JSON json_object *pool = parse(text);
-	CLEANUP(report_done) struct node_report r = report_read(1, parse("{'ready':false}"));
-	AUTO_JSON json_object *node = report_write(&r);
 
 	assert_written(pool_report_read(pool), text);
 	assert_written(pool_report_read(NULL), "{" BARE "}");
-	assert_json(
-		node, "{'role':'','address':'','external':'','selects_vips':true,'ready':false}");
 }
 
 static void test_unknown_keys_are_kept(void **state)
@@ -137,8 +131,7 @@ static void test_a_wrong_type_counts_as_missing(void **state)
 		AUTO_JSON json_object *pool = mistype(POOL, wrong), *site = mistype(SITE, wrong);
 		const struct site_certificate c = site_certificate_read(site);
 
-		assert_json(node,
-			"{'role':'','address':'','external':'','selects_vips':true,'ready':false}");
+		assert_json(node, "{'role':'','address':'','external':''}");
 		assert_written(pool_report_read(pool), "{" BARE "}");
 		assert_written(pool_report_read(wrong), "{" BARE "}");
 		assert_false(c.issuer || c.expires || c.sha256);

@@ -41,6 +41,12 @@ static json_object *json(const char *text)
 	POOL("{'address': '10.0.0.15', 'state': 'runs', 'port_test': 'refused'},"               \
 	     "{'address': '10.0.0.16', 'state': 'starts'}",                                     \
 		"'name': 'dark', 'haproxy': {'frontends': [{'bindPort': 92}]}")
+#define SPLIT                                                                        \
+	POOL("{'address': '10.0.0.17', 'state': 'runs', 'holder_beyond': 'lb2'}",    \
+		"'name': 'split', 'address': '10.0.0.50/24', " \
+		"'address6': 'fd00::50/64', " \
+		"'haproxy': {'frontends': [{'bindPort': 94}, " \
+		"{'bindPort': 94, 'bindAddress': '::'}]}")
 
 /* On port 80 two pools, each on a node of its own. */
 static const char pools[] = "[" POOL(
@@ -78,7 +84,7 @@ static const char pools[] = "[" POOL(
 	"              {'linkBackend': {'defaultBackend': 'all'}}],"
 	"'backends': [{'name': 'all', 'services': [{'marathon': {'serviceID': "
 	"'/shop'}}]}]}") "," POOL("", "'name': 'nowhere', 'role': 'gone', 'haproxy': "
-				      "{'frontends': [{'bindPort': 90}]}") "," HALF "," DARK "]";
+				      "{'frontends': [{'bindPort': 90}]}") "," HALF "," DARK "," SPLIT "]";
 
 #define TASK(last, id, w, ...)                                                                    \
 	{                                                                                         \
@@ -118,7 +124,7 @@ static struct pool_list read_pools(void)
 		AUTO_FREE char *error = NULL;
 		struct listed_pool *p = pool_list_add(&list, pool_parse(document, strlen(document), &error), 1);
 
-		assert_null(error);
+		assert_string_equal(str_or(error, ""), "");
 		FOR_ITEMS (o, json_object_object_get(entry, "instances"))
 			listed_pool_add(p, o, text_at(o, "address"), text_at(o, "external"))->port_test = port_test_of(o);
 	}
@@ -260,6 +266,12 @@ static void test_redirect(void **state)
 		"defaultBackend is used");
 }
 
+static void test_a_holder_beyond_a_split_is_known_only_for_the_first_address(void **state)
+{
+	expect("http://10.0.0.50:94/", "lb2 has the address 10.0.0.50/24, but is cut off");
+	expect("http://[fd00::50]:94/", "no node that is reached has the address fd00::50");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -267,6 +279,7 @@ int main(void)
 		cmocka_unit_test(test_rules),
 		cmocka_unit_test(test_what_stands_in_the_way),
 		cmocka_unit_test(test_redirect),
+		cmocka_unit_test(test_a_holder_beyond_a_split_is_known_only_for_the_first_address),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

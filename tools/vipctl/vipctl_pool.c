@@ -326,7 +326,7 @@ static bool show_address(json_object *pool, size_t which)
 		const char *error = a.error;
 		const char *host = get_text(instance, "host", "?");
 
-		is_beyond |= pool_report_holder_beyond(&report) != NULL;
+		is_beyond |= report.holder_beyond != NULL;
 		if (!a.holds.family)
 			continue;
 		if (get_bool(instance, "silent"))

@@ -99,6 +99,7 @@ static void tidy_instance(json_object *instance)
 	keep_type(instance, "error", json_type_string);
 	keep_type(instance, "certificates", json_type_string);
 	keep_type(instance, "holds_mac", json_type_string);
+	keep_type(instance, "holder_beyond", json_type_string);
 	keep_type(instance, "certificate_errors", json_type_object);
 	keep_type(instance, fault_keys[POOL_FAULT_FAILING], json_type_array);
 	keep_map(instance, "ports", json_type_int);
@@ -227,6 +228,7 @@ struct pool_report pool_report_read(json_object *json)
 		.certificates = read_text(json, "certificates"),
 		.certificate_errors = read_map(json, "certificate_errors"),
 		.holds_mac = read_text(json, "holds_mac"),
+		.holder_beyond = read_text(json, "holder_beyond"),
 		.refuses_others = read_flag(json, "refuses_others"),
 		.no_carrier = read_flag(json, "no_carrier"),
 		.no_gateway = read_flag(json, "no_gateway"),
@@ -348,14 +350,6 @@ static bool covers_all_sites(const struct pool_report *p)
 {
 	return p->sites &&
 	       (p->other_sites_valid || json_object_object_length(p->sites) < REPORT_SITES_MAX);
-}
-
-const char *pool_report_holder_beyond(const struct pool_report *p)
-{
-	const char *error = str_or(p->addresses[0].error, "");
-
-	return str_starts_with(error, POOL_ADDRESS_BEYOND) ? error + strlen(POOL_ADDRESS_BEYOND)
-							   : NULL;
 }
 
 bool pool_report_covers_site(const struct pool_report *p, const char *host)
@@ -569,6 +563,7 @@ json_object *pool_report_write(const struct pool_report *p)
 	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
 		write_address(o, &address_keys[i], &p->addresses[i]);
 	write_text(o, "holds_mac", p->holds_mac);
+	write_text(o, "holder_beyond", p->holder_beyond);
 	write_flag(o, "refuses_others", p->refuses_others);
 	write_flag(o, "no_carrier", p->no_carrier);
 	write_flag(o, "no_gateway", p->no_gateway);
@@ -596,9 +591,7 @@ json_object *report_write(const struct node_report *r)
 	write_text(o, "address", r->address);
 	write_text(o, "external", r->external);
 	write_shared(o, "own", r->own);
-	/* A node of 0.10.0 needs "selects_vips" to give this one a pool, and "ready" even if it is false. */
-	write_flag(o, "selects_vips", true);
-	json_object_object_add(o, "ready", json_object_new_boolean(r->ready));
+	write_flag(o, "ready", r->ready);
 	write_flag(o, "drained", r->drained);
 	write_shared(o, "networks", r->networks);
 	write_shared(o, "uplinks", r->uplinks);

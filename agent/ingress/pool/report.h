@@ -154,7 +154,7 @@ struct pool_report {
 	struct pool_faults faults;
 	/* The certificate of each host name with TLS, for site_certificate_read(); null if it is not known. */
 	json_object *sites;
-	/* Some host names have no room in `sites`, and all of these have a valid certificate. 0.10.0 does not send it. */
+	/* Some host names have no room in `sites`, and all of these have a valid certificate. */
 	bool other_sites_valid;
 	/* How many of HAProxy's processes from before a reload still have connections. */
 	uint64_t old_processes;
@@ -163,8 +163,11 @@ struct pool_report {
 	/* Up to 10 hosts that get no new certificate: {"example.com": "WHY"}. */
 	json_object *certificate_errors;
 	struct address_report addresses[POOL_N_ADDRESSES];
-	/* The node answers for the pool's `address` with this MAC address. 0.10.0 does not send it. */
+	/* The node answers for the pool's `address` with this MAC address. */
 	const char *holds_mac;
+	/* The name of a node beyond a split that answers ARP for the pool's `address`. This says nothing of `address6`.
+	 * 0.11.0 does not send it. */
+	const char *holder_beyond;
 	/* The node refuses clients from outside at the pool's internal frontends (haproxy/inside.h). */
 	bool refuses_others;
 	/* The interface of the pool's address has no carrier. Without an address, the node's public interface counts. */
@@ -173,7 +176,7 @@ struct pool_report {
 	bool no_gateway;
 	/* Backends whose servers are up, and whose requests all get a 5xx: {"NAME": true}. */
 	json_object *only_errors;
-	/* The servers with the most recent errors, for server_errors_read(). 0.10.0 does not send them. */
+	/* The servers with the most recent errors, for server_errors_read(). */
 	json_object *server_errors;
 	/* Why the node should not have the pool's address. It is sent in place of addresses[0].error, and read as that. */
 	const char *hindrance;
@@ -189,9 +192,6 @@ json_object *pool_report_write(const struct pool_report *p);
 /* Returns a message like "backend web on 10.0.0.1: WHY" for the first backend that is down. Returns NULL if none is, or
  * if the pool does not run. Caller frees. */
 char *pool_report_outage(const struct pool_report *p, const char *node);
-
-/* Returns the name of the node beyond a split that this report's node has found at the pool's `address`, or NULL. */
-const char *pool_report_holder_beyond(const struct pool_report *p);
 
 /* Returns whether the report tells the state of the certificate for this host name with TLS. */
 bool pool_report_covers_site(const struct pool_report *p, const char *host);

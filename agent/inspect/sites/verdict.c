@@ -290,7 +290,7 @@ static const char *find_server_beyond(const struct site_input *in, const struct 
 	const char *holder = NULL;
 
 	for (size_t i = 0; i < in->n_nodes && !holder; i++)
-		holder = pool_report_holder_beyond(&in->nodes[i].report);
+		holder = in->nodes[i].report.holder_beyond;
 	for (const struct site_target *t = site->targets; holder && t; t = t->next)
 		if (has_server_beyond(in, t))
 			return holder;

@@ -324,9 +324,9 @@ static void check_own_address(struct walk *w, const struct place *p, const char 
 
 	FOR_INSTANCES (instance, p->listed) {
 		n_holders += instance->report.addresses[index].holds.family != AF_UNSPEC;
-		beyond = beyond ?: pool_report_holder_beyond(&instance->report);
+		beyond = beyond ?: instance->report.holder_beyond;
 	}
-	if (beyond && !n_holders) {
+	if (beyond && !n_holders && index == 0) {
 		step(w, otherwise, SITE_FIX_BEYOND, "%s has the address %s, but is cut off", beyond, address);
 		return;
 	}
@@ -347,7 +347,7 @@ static void check_own_address(struct walk *w, const struct place *p, const char 
 				"%s cannot take the address %s: %s", node, address, error);
 	}
 	if (!n_holders)
-		step(w, otherwise, NULL, "no node has the address %s", address);
+		step(w, otherwise, NULL, "no node %shas the address %s", beyond ? "that is reached " : "", address);
 }
 
 /* No report says whether a node has `close_public`. */
