@@ -383,7 +383,7 @@ static uint16_t get_any_port(void *userdata, const char *app, size_t index)
 	return (uint16_t)(10001 + index);
 }
 
-/* The service port would pass the routers by, and a load balancer of version 0.2.0 would serve what is closed. */
+/* The service port would pass the routers by, and a route without a scheme would serve what is closed while the map changes. */
 static void test_routers_of_an_application(void **state)
 {
 	struct cluster c = cluster_new(POOL);

@@ -32,7 +32,7 @@ struct pool {
 	struct routing_claim *claims;
 	struct entry {
 		const char *route, *port;
-	} * map;
+	} *map;
 	const char *left_out;
 };
 
@@ -110,12 +110,12 @@ static const struct entry *longest(const struct pool *p, const char *key)
 }
 
 /* Returns what the pool does with a URL: the backend's port, "redirect", or "-" if it is not served. The scheme
- * "old" looks the URL up as version 0.2.0 does. */
+ * "bare" looks the URL up as HAProxy does while the host's marked routes are not yet in its map. */
 static const char *ask(const struct pool *p, const char *url)
 {
 	const char *route = strstr(url, "//") + 2, *path = strchr(route, '/');
 	const char *host = arena_strndup(p->arena, route, (size_t)(path - route));
-	bool marked = *url != 'o' && longest(p, wish_key_for(p->arena, host, false, "/"));
+	bool marked = *url != 'b' && longest(p, wish_key_for(p->arena, host, false, "/"));
 	const struct entry *e =
 		longest(p, marked ? wish_key_for(p->arena, host, url[4] == 's', path) : route);
 
@@ -153,11 +153,12 @@ static void check(const struct example *list, size_t n)
 static void test_rules(void **state)
 {
 	static const struct example examples[] = {
-		{RULE, SERVED " old://a/ 80 http://b/ - http://a/x/../y 80"},
+		{RULE, SERVED " bare://a/ 80 http://b/ - http://a/x/../y 80"},
 		{R "r.rule=Host(`a`) || Host(`B.`)", SERVED " http://b/ 80"},
 		{R "r.rule=( host(\"a\")||Host(`b`,`c`) ) && (PathPrefix(`/x`) || "
 		   "PathPrefix(`/y`))",
-			"http://a/xx 80 https://c/y 80 http://b/ - http://a/x/../z - old://a/x 80"},
+			"http://a/xx 80 https://c/y 80 http://b/ - http://a/x/../z - bare://a/x "
+			"80"},
 		{R "r.rule=Host(`b`) || Host(`a`) && PathPrefix(`/x`)",
 			NOTHING " http://b/ 80 http://a/x 80"},
 		{"traefik.frontend.rule=Host: a, b; PathPrefix:/x", NOTHING " http://b/x 80"},
@@ -187,7 +188,7 @@ static void test_rules(void **state)
 static void test_middlewares(void **state)
 {
 	static const struct example examples[] = {
-		{RULE R "r.middlewares=staff\n" NEXT PASSWORD, NOTHING " old://a/ -",
+		{RULE R "r.middlewares=staff\n" NEXT PASSWORD, NOTHING " bare://a/ -",
 			"r.middlewares: router r is left out: this label names staff, which may "
 			"restrict"},
 		{RULE R "r.MiddleWares=gzip@file", NOTHING, "names gzip@file"},
@@ -240,7 +241,7 @@ static void test_entry_points_and_tls(void **state)
 		{PLAIN, SERVED, NULL, {"", "", true, true}},
 		{RULE R "r.entrypoints=lan, http,https", SERVED},
 		{SECURE, "http://a/ -", "the pool has no frontend", {"", "", false}},
-		{RULE R "r.entrypoints=lan", NOTHING " old://a/ -",
+		{RULE R "r.entrypoints=lan", NOTHING " bare://a/ -",
 			"r.entrypoints: router r is left out: this label names lan"},
 		{RULE R "r.entrypoints=lan", SERVED, NULL, {"wan,lan", "", true}},
 		{PLAIN R "p.tls=true", NOTHING, "is for plain HTTP"},
@@ -298,7 +299,7 @@ static void test_a_router_that_is_left_out_keeps_its_pages(void **state)
 			SERVED " http://a/admin - https://a/admin/x - http://a//admin - "
 			       "http://a/%61dmin - "
 			       "http://a/x/../admin - http://a/x/%2e%2e%2fadmin - http://a/%zz - "
-			       "http://a/.well-known 80 old://a/ -",
+			       "http://a/.well-known 80 bare://a/ -",
 			"router admin"},
 		{RULE NEXT ADMIN, SERVED " http://a/admin -", "router admin"},
 		{RULE R "r.middlewares=staff\n" NEXT BLOG,

@@ -173,8 +173,8 @@ static bool has_closed_route(const struct host *h)
 }
 
 /* Passes the host's routes that name no scheme (HTTP or HTTPS) to the callback. A host without Traefik routers needs no
- * others. vipd 0.2.0 understands only these routes, and cannot block a path. So the routes of routers are left out if
- * any path of the host must be blocked. */
+ * others. These routes cannot block a path, and HAProxy follows them while its map, which changes entry by entry, lacks
+ * the host's "/" for HTTP. So the routes of routers are left out if any path of the host must be blocked. */
 static void emit_routes_without_scheme(const struct host *h)
 {
 	bool guarded = has_closed_route(h);
