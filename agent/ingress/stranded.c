@@ -34,6 +34,8 @@ static bool misses_half(const struct stranded_input *in)
 	if (!cluster_awaits_missed(in->cluster))
 		return false;
 	(void)cluster_count_remembered(in->cluster, &n_missed);
+	if (n_missed == 0)
+		return false;
 	/* The difference is the missed members that had announced their shutdown. */
 	n_missed -= cluster_count_departed(in->cluster, true) -
 		    cluster_count_departed(in->cluster, false);
