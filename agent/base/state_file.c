@@ -443,7 +443,7 @@ static bool is_later_format(const char *head, const char *bytes)
 }
 
 /* Verifies the checksum in the first line of `c`, and removes that line. Returns false if the checksum is wrong. */
-static bool strip_checksum(const char *head, struct state_content *c)
+static bool strip_checksum(const char *head, struct state_content *c, uint64_t *ret_sum)
 {
 	size_t n_line = strlen(head) + 1 + 16 + 1;
 	AUTO_FREE char *line = NULL;
@@ -454,6 +454,7 @@ static bool strip_checksum(const char *head, struct state_content *c)
 	line = checksum_line(head, c->bytes + n_line, c->n);
 	if (memcmp(c->bytes, line, n_line) != 0)
 		return false;
+	*ret_sum = strtoull(line + strlen(head), nullptr, 16);
 	memmove(c->bytes, c->bytes + n_line, c->n + 1);
 	return true;
 }
@@ -496,14 +497,12 @@ bool state_file_read(struct state_file *f, struct state_content *ret)
 		return false;
 	}
 	if (!c.bytes || (c.n == 0 && !format->may_be_empty) ||
-		(format->has_checksum && !strip_checksum(format->head, &c))) {
+		(format->has_checksum && !strip_checksum(format->head, &c, &f->text_sum))) {
 		state_file_set_aside(f);
 		return false;
 	}
 	if (format->has_changes || format->put_step)
 		read_changes(f, &c);
-	else if (!format->put)
-		f->text_sum = checksum_add(CHECKSUM_START, c.bytes, c.n);
 	c.stream = fmemopen(c.bytes, c.n, "r");
 	if (!c.stream)
 		abort(); /* out of memory */

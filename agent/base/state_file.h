@@ -103,7 +103,7 @@ void state_find_asides(const char *folder);
 /* Hands a content to the file's thread, which then owns it. It replaces a content that still waits to be written. */
 void state_file_save(struct state_file *f, void *content);
 /* Saves this text, unless it is the one that was last read or given here. Takes ownership of it. This is for a file
- * without `put`, whose owner never calls state_file_save(). */
+ * with `has_checksum` and without `put`, whose owner never calls state_file_save(). */
 void state_file_update(struct state_file *f, char *text);
 /* Returns whether state_file_add() may follow. Otherwise the next change needs state_file_save(). */
 bool state_file_takes_changes(struct state_file *f);
