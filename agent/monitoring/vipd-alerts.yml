@@ -28,7 +28,7 @@ groups:
             {{ with query (printf "topk(1, vipd_down_vip{job=%q, vip=%q} unless on (job, instance) vipd_kernel_paused == 1)" $labels.job $labels.vip) }}{{ . | first | label "instance" }}{{ end }}
             for the reason.
 
-      # A node names at most 100 VIPs, and an older vipd names none. This alert has no label `vip`, and stands for the rest.
+      # A node names at most 100 VIPs. This alert has no label `vip`, and stands for the rest.
       - alert: VipdVipsDown
         expr: >-
           max without (instance) (

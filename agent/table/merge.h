@@ -4,8 +4,8 @@
  * Makes one table of tasks and services. The tasks come as a table whose addresses are decided. The services come as
  * offers, and get the addresses that are left. Pure.
  *
- * The tasks' table may contain services: a publisher of 0.10.0 sends its whole table, and stored tables have them,
- * too. They are left out here, since each node knows better.
+ * The tasks' table may contain services: stored tables have them. They are left out here, since each node
+ * knows better.
  *
  * A table lists VIPs with their backends. Tasks are the backends that Mesos runs, and services are those that nodes
  * offer themselves. An offer is one backend for one VIP.

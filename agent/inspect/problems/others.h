@@ -4,8 +4,7 @@
  * This module collects the problems that the other nodes have reported (told.h). A problem that
  * many nodes share is listed once. An id that this release does not know is shown unchanged.
  *
- * A node without problems reports nothing. So a node that does not answer, or whose release
- * cannot report problems, counts as "not known" and never as OK.
+ * A node without problems reports nothing. So a node that does not answer counts as "not known" and never as OK.
  */
 #include "agent/inspect/problems/told.h"
 
@@ -42,7 +41,7 @@ struct others {
 	struct unknown_nodes {
 		const char *why;
 		struct problem nodes;
-	} * unknown;
+	} *unknown;
 };
 
 struct others others_find(const struct daemon *d);

@@ -15,7 +15,7 @@
  * and bits 4 to 6 are 0 for that of IPv4 and 1 for that of IPv6. Groups and entries are sorted, so that a change of one port changes few bytes.
  *
  * In `more` (one byte), bits 0 and 1 are the queue's time, bit 2 is `strangers`, bit 3 `unclear`, and bits 4 and 5 are the
- * agent's word. Release 0.2 and earlier ones write neither `more` nor `n_peers` (one byte); both are 0 then.
+ * agent's word. `n_peers` has one byte. If it or `more` is missing, it counts as 0.
  */
 #include "ipvs/model.h"
 
