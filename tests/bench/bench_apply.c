@@ -298,7 +298,7 @@ int main(int argc, char **argv)
 	if (n_services < 100)
 		check(-EINVAL, "at least 100 services");
 	check(plan_make(&p, none, want, NULL), "plan");
-	ipvs_steps = calloc(count_ipvs(&p), sizeof(*ipvs_steps));
+	ipvs_steps = calloc(count_ipvs(&p) + 1, sizeof(*ipvs_steps));
 	for (size_t i = 0; i < p.n_steps; i++)
 		if (is_ipvs(&p.steps[i]))
 			ipvs_steps[n++] = p.steps[i];

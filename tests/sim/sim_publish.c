@@ -403,7 +403,7 @@ static int measure(void)
 	with = bytes_per_node(c.sim, c.n);
 	for (size_t i = 0; i < c.n_changes; i++)
 		all_have += c.changes[i].n == c.n - 1;
-	printf("%u agents and %u masters, %u VIPs x %u backends, %zu records, 1 %% of tasks "
+	printf("%u agents and %d masters, %u VIPs x %d backends, %zu records, 1 %% of tasks "
 	       "replaced a "
 	       "minute, %u s\n",
 		args.agents, MASTERS, args.vips, BACKENDS, status.n_records, args.seconds);

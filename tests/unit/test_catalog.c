@@ -95,7 +95,7 @@ static void write_service(struct world *w, char *to)
 		ip_addr_format(&address, vip);
 	to += sprintf(to, "%s %s", tagged ? "tagged" : "service", below(w, 5) ? "tcp" : "udp");
 	to += sprintf(to, " %u", 8000 + below(w, 2));
-	to += sprintf(to, " %s:%u", vip, 80 + !below(w, 4));
+	to += sprintf(to, " %s:%d", vip, 80 + !below(w, 4));
 	to += sprintf(to, " s%u", below(w, 2));
 	to += sprintf(to, " %u", 1 + below(w, 3));
 	to += sprintf(to, " %s\n",
@@ -282,7 +282,7 @@ static char *text_of_desired(const struct desired *d)
 		fprintf(f, "route %s %s %s %u\n", TEXT(&s->addresses[i]),
 			TEXT(&s->routes[i].address), TEXT(&s->routes[i].source), s->routes[i].mtu);
 	for (size_t i = 0; i < d->n_refused; i++)
-		fprintf(f, "refused %s %d\n", KEY(&d->refused[i].vip->key), d->refused[i].reason);
+		fprintf(f, "refused %s %u\n", KEY(&d->refused[i].vip->key), d->refused[i].reason);
 	for (size_t i = 0; i < d->n_silent; i++)
 		fprintf(f, "silent %s\n", KEY(&d->silent[i]));
 	fprintf(f, "%zu down, %zu ports, %zu addresses\n", d->n_all_down, s->n_ports,

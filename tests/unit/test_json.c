@@ -392,7 +392,7 @@ static void write_string(FILE *f, const char *text)
 	fputc('"', f);
 	for (; *text; text++)
 		if (pick(60) == 0)
-			fprintf(f, pick(2) ? "\\u%04x" : "\\u%04X", *text);
+			fprintf(f, pick(2) ? "\\u%04x" : "\\u%04X", (unsigned int)*text);
 		else
 			fputc(*text, f);
 	fputc('"', f);
@@ -525,7 +525,7 @@ static void write_oracle(FILE *f, json_object *o)
 	const char *separator = "";
 
 	switch (json_object_get_type(o)) {
-	case json_type_object:
+	case json_type_object: {
 		fputc('{', f);
 		json_object_object_foreach(o, key, member)
 		{
@@ -537,6 +537,7 @@ static void write_oracle(FILE *f, json_object *o)
 		}
 		fputc('}', f);
 		break;
+	}
 	case json_type_array:
 		fputc('[', f);
 		for (size_t i = 0; i < json_object_array_length(o); i++) {

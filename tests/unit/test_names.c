@@ -188,7 +188,7 @@ static struct names_entry *random_names(size_t n, unsigned int *seed)
 	for (size_t i = 0; i < n; i++) {
 		char *name;
 
-		assert_true(asprintf(&name, "app-%08x-%zu.marathon", rand_r(seed), i) > 0);
+		assert_true(asprintf(&name, "app-%08x-%zu.marathon", (unsigned int)rand_r(seed), i) > 0);
 		e[i].name = name;
 	}
 	qsort(e, n, sizeof *e, name_cmp);

@@ -178,7 +178,7 @@ static void note_places(
 	for (uint16_t place = 1; place <= 4; place++)
 		for (const struct running_port *p = t->ports; p < t->ports + t->n_ports; p++)
 			if (p->place == place)
-				text += sprintf(text, "%u:%u ", place - 1U,
+				text += sprintf(text, "%u:%d ", place - 1U,
 					p->host_port ? p->host_port : p->container_port);
 }
 

@@ -19,7 +19,7 @@ enum check {
 	BAD_STATUS = 17
 };
 
-#define LINE "1 %s 1 service1-1 10.0.0.2 %d 0 1 1 0 %d 2 0 6 0 0 0 - 8080\n"
+#define LINE "1 %s 1 service1-1 10.0.0.2 %d 0 1 1 0 %u 2 0 6 0 0 0 - 8080\n"
 
 static const struct slot working = {.state = SLOT_READY};
 
