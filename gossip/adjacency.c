@@ -969,5 +969,5 @@ enum gossip_status gossip_member_status(const struct gossip *g, uint64_t id)
 {
 	uint16_t m = member_find(g, id);
 
-	return m == NONE ? GOSSIP_STATUS_UNKNOWN : (enum gossip_status)g->members[m].status;
+	return m == NONE ? GOSSIP_STATUS_UNKNOWN : g->members[m].status;
 }

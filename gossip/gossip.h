@@ -211,7 +211,7 @@ struct gossip_effect {
 /* The oldest effect; false if there is none. */
 bool gossip_pop_effect(struct gossip *g, struct gossip_effect *ret);
 
-enum gossip_status {
+enum gossip_status : uint8_t {
 	GOSSIP_STATUS_UNKNOWN,   /* named by others, own record not seen, or never seen linked */
 	GOSSIP_STATUS_UP,        /* a path of links leads to it */
 	GOSSIP_STATUS_STALLED,   /* no path; its kernel answers, its process does not */

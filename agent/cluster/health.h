@@ -28,7 +28,7 @@
 /* A timer that is so late shows that this node has stood still. */
 #define HEALTH_STOOD_STILL (500 * NSEC_PER_MSEC)
 
-enum health {
+enum health : uint8_t {
 	HEALTH_UP,
 	HEALTH_DOWN,      /* silent for HEALTH_PAUSE */
 	HEALTH_CONFIRMED, /* silent for `confirm`, or shut down */

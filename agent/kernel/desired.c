@@ -34,7 +34,7 @@ static enum refusal refused_to_all(const struct vip *vip)
 	for (size_t i = 0; i < vip->n_backends; i++)
 		if (!vip->backends[i].refused)
 			return REFUSAL_NONE;
-	return vip->n_backends ? (enum refusal)vip->backends[0].refused : REFUSAL_NONE;
+	return vip->n_backends ? vip->backends[0].refused : REFUSAL_NONE;
 }
 
 /* With a VIP at the port of DNS, the address is the name server on purpose. */
@@ -234,7 +234,7 @@ static void add_vip(struct builder *b, const struct vip *vip)
 		const struct vip_backend *backend = &vip->backends[i];
 
 		if (backend->refused)
-			refuse(b, vip, (enum refusal)backend->refused, backend->framework_id);
+			refuse(b, vip, backend->refused, backend->framework_id);
 		else
 			add_backend(b, vip, svc, backend, &j->backends[i]);
 	}

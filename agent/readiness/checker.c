@@ -193,7 +193,7 @@ static struct ports ports_of(const struct listener *list, size_t n, const struct
 			.task = list[i].task,
 			.loopback = list[i].loopback,
 			.since = (uint64_t)list[i].since / NSEC_PER_USEC};
-		w->state = (uint8_t)state_of(before, w, list[i].state);
+		w->state = state_of(before, w, list[i].state);
 	}
 	if (p.n)
 		qsort(p.words, p.n, sizeof(*p.words), cmp_word);
@@ -284,11 +284,11 @@ static void apply_conduct(const struct checker *c, struct ports *p)
 			(w->diverted && o.conduct == CONDUCT_STUCK))
 			continue;
 		seen[w - p->words] = o;
-		w->conduct = (uint8_t)o.conduct;
+		w->conduct = o.conduct;
 		w->strangers = o.strangers;
 		if (!w->diverted && (w->state == PORT_FULL || o.conduct == CONDUCT_STUCK ||
 					    o.queue == QUEUE_HALTED))
-			w->queue = (uint8_t)o.queue;
+			w->queue = o.queue;
 	}
 	add_peers(p, seen);
 }

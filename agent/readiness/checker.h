@@ -30,8 +30,8 @@ struct backend_check {
 
 /* What this node knows of a task of Mesos beside its ports. */
 struct own_task {
-	uint32_t id;      /* listener_task() */
-	uint8_t word;     /* enum agent_word */
+	uint32_t id; /* listener_task() */
+	enum agent_word word;
 	bool before_boot; /* so a port that vipd cannot see is closed */
 };
 

@@ -75,7 +75,7 @@ enum reason {
 #define REASONS_FAILING (REASONS_OUTLIER | REASON_QUEUE_HALTED | REASON_UNREACHABLE)
 
 /* What the rules for primaries say of a server. */
-enum role {
+enum role : uint8_t {
 	ROLE_WAITING, /* The server gets no new connections, but keeps its open ones. */
 	ROLE_PRIMARY,
 	/* In the roles below, the server's open connections are ended. */
@@ -92,11 +92,11 @@ struct evidence {
 	uint64_t drained;
 	/* The bits of enum reason that reports, handshakes and the overlay hold against the backend. */
 	uint32_t findings;
-	uint8_t health; /* The enum health of the backend's host. */
-	/* Whether the backend answers its clients, leaves them waiting or resets them, as an enum conduct. */
-	uint8_t conduct;
-	/* What the Mesos agent says about the task in its node's current report, as an enum agent_word. */
-	uint8_t agent;
+	enum health health; /* The health of the backend's host. */
+	/* Whether the backend answers its clients, leaves them waiting or resets them. */
+	enum conduct conduct;
+	/* What the Mesos agent says about the task in its node's current report. */
+	enum agent_word agent;
 	/* The backend fails requests from addresses that it has never answered (outlier/clients.h). */
 	bool strangers;
 	/* The backend is doubted only because its answers to this node are late. */
@@ -107,9 +107,9 @@ struct evidence {
 	bool drain_cuts; /* The time of `drain --cut-after` is up. */
 	bool leaving;    /* The backend is drained because its host is shutting down. */
 	bool in_kernel;  /* The backend had a weight in the kernel when this vipd started. */
-	/* How near the backend is to this node, as an enum prefer. It is set only with the option `prefer`. */
-	uint8_t nearness;
-	uint8_t role; /* The backend's enum role. It is set only with the option `primary`. */
+	/* How near the backend is to this node. It is set only with the option `prefer`. */
+	enum prefer nearness;
+	enum role role; /* The role is set only with the option `primary`. */
 };
 
 /* This node's settings. */
@@ -142,7 +142,7 @@ static inline enum weight_reason evidence_task_health(
 	if (e->port_lost)
 		return WEIGHT_KILLING;
 	if (e->agent < AGENT_PASSES || b->by_marathon || b->weight_reason == WEIGHT_KILLING)
-		return (enum weight_reason)b->weight_reason;
+		return b->weight_reason;
 	return e->agent == AGENT_PASSES ? WEIGHT_HEALTHY : WEIGHT_UNHEALTHY;
 }
 

@@ -14,9 +14,9 @@ struct ruling {
 	/* The bits of enum reason that apply but have no effect, because no other backend does better or the settings
 	 * turn them off. */
 	uint32_t waived;
-	uint8_t task; /* The task's health from evidence_task_health(), as an enum weight_reason. */
-	bool out;     /* Sticky clients and UDP flows leave the backend, too. */
-	bool cut;     /* The backend's open connections are ended, too. */
+	enum weight_reason task; /* The task's health from evidence_task_health(). */
+	bool out;                /* Sticky clients and UDP flows leave the backend, too. */
+	bool cut;                /* The backend's open connections are ended, too. */
 };
 
 /* The best that a new connection to a VIP can expect. It has no meaning if `silent` is set in struct judgement. */

@@ -19,8 +19,8 @@ struct backend_readiness {
 	enum port_state state;
 	uint64_t since; /* us since 1970; 0: not known */
 	uint8_t loopback; /* as in struct port_word */
-	uint8_t agent;    /* as in struct evidence */
-	uint8_t record;   /* enum backend_state */
+	enum agent_word agent; /* as in struct evidence */
+	enum backend_state record;
 	nsec_t changed;   /* when this vipd has seen its findings or its drain change; 0: not since its start */
 	/* When this vipd last saw the backend become usable; 0: not since its start. If the kernel had no VIP at the start,
 	 * a backend also becomes usable when vipd first learns of it. */

@@ -24,12 +24,12 @@ struct vip_options vip_options_of(const struct vip *vip)
 			continue;
 		if (!first) {
 			first = o;
-			all.prefer = (enum prefer)o->prefer;
+			all.prefer = o->prefer;
 		}
 		all.primary |= o->primary != PRIMARY_NO;
 		all.backup |= o->backup;
 		all.affinity |= o->affinity;
-		all.prefer = MIN(all.prefer, (enum prefer)o->prefer);
+		all.prefer = MIN(all.prefer, o->prefer);
 		if (o->primary != first->primary)
 			all.disputed = "primary";
 		else if (!all.disputed && o->affinity != first->affinity)

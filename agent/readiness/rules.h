@@ -33,7 +33,7 @@ enum backend_news {
 
 /* The states of a backend, from best to worst. From BACKEND_DRAINED on a backend is "out": a backup takes over, and
  * sticky clients and UDP flows move. */
-enum backend_state {
+enum backend_state : uint8_t {
 	BACKEND_WORKING,
 	BACKEND_DOUBTED, /* The backend has fallen silent, or has not been heard of yet. */
 	/* Only struct rank uses this value. A drain is an operator's order, and leaves the backend's state as it is. */
@@ -52,8 +52,8 @@ struct backend_record {
 	nsec_t missed_since;
 	/* Since when the backend has been sick while another one works; 0 if that is not so. */
 	nsec_t sick_since;
-	uint8_t state; /* A value of enum backend_state. */
-	bool silent;   /* The last news was NEWS_SILENT. */
+	enum backend_state state;
+	bool silent; /* The last news was NEWS_SILENT. */
 	/* The backend's open connections are to be ended, unless it still has the best rank. */
 	bool cut;
 	bool cut_as_sick; /* The same, because it has been sick for too long. */

@@ -11,12 +11,13 @@
 #include "agent/table/allow.h"
 #include "agent/table/notes.h"
 #include "agent/table/options.h"
+#include "agent/table/refusal.h"
 #include "agent/table/reject.h"
 #include "agent/table/zones.h"
 #include "ipvs/model.h"
 
 /* Why a backend has its weight. */
-enum weight_reason {
+enum weight_reason : uint8_t {
 	WEIGHT_HEALTHY,   /* 1: runs and is not known to be unhealthy */
 	WEIGHT_UNHEALTHY, /* 0, as the others: its health check says so */
 	WEIGHT_NO_RESULT, /* it declares a health check, which has no result yet */
@@ -52,8 +53,9 @@ struct offer {
 	struct ip_addr address;       /* of the backend, as reached from other nodes */
 	struct ip_addr local_address; /* and as reached on its own node */
 	uint16_t port, local_port;
-	uint8_t weight, weight_reason;
-	uint8_t refused; /* enum refusal; for the table, as the next */
+	uint8_t weight;
+	enum weight_reason weight_reason;
+	enum refusal refused; /* for the table, as the next */
 	bool given;      /* by an `allow` rule */
 	uint32_t name;   /* number in offers.names, or OFFER_NO_NAME */
 	uint32_t by;     /* index in offers.by */

@@ -15,16 +15,16 @@
 #define OPTIONS_TEXT_MAX 120
 
 /* Which near backends a client prefers. The values go from the widest scope to the narrowest. */
-enum prefer { PREFER_NONE, PREFER_ZONE, PREFER_HOST };
+enum prefer : uint8_t { PREFER_NONE, PREFER_ZONE, PREFER_HOST };
 
 /* With `any`, all servers may pass their checks, and one at a time gets the connections. */
-enum primary { PRIMARY_NO, PRIMARY_YES, PRIMARY_ANY };
+enum primary : uint8_t { PRIMARY_NO, PRIMARY_YES, PRIMARY_ANY };
 
 /* A struct of zeros means that no option is set. */
 struct backend_options {
-	uint8_t weight;  /* The default weight, 1, is stored as 0. */
-	uint8_t prefer;  /* A value of enum prefer. */
-	uint8_t primary; /* A value of enum primary. */
+	uint8_t weight; /* The default weight, 1, is stored as 0. */
+	enum prefer prefer;
+	enum primary primary;
 	bool backup, affinity;
 	/* The option "address" is set: the backend is not at the address of the node that offers it. */
 	bool elsewhere;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /* Why a VIP, or some backends of it, are not programmed. docs/reference/names.md has the rules. */
+#include <stdint.h>
 
-enum refusal {
+enum refusal : uint8_t {
 	REFUSAL_NONE,
 	/* Decided by each node, for a whole VIP. */
 	REFUSAL_UNUSABLE,    /* no unicast address of a network: loopback, multicast, ... */

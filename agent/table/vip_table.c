@@ -268,7 +268,7 @@ static void decide(struct builder *b, struct owning *o)
 
 static void take_decision(struct builder *b, struct offer *c, const struct owner_claim *owner)
 {
-	c->refused = (uint8_t)owner->refused;
+	c->refused = owner->refused;
 	if (c->name == OFFER_NO_NAME)
 		return;
 	if (owner->name != b->offers->names.strings[c->name])
@@ -499,12 +499,12 @@ struct spent {
 	uint64_t in_run; /* backends of that VIP */
 };
 
-enum fate { FATE_OLD, FATE_NEW, FATE_KEPT, FATE_OUT };
+enum fate : uint8_t { FATE_OLD, FATE_NEW, FATE_KEPT, FATE_OUT };
 
 struct spending {
 	struct owners_budget max;
 	struct spent all, *by_framework;
-	uint8_t *fates; /* enum fate, by claim */
+	enum fate *fates; /* by claim */
 };
 
 static void reject_excess(struct builder *b, const struct offer *c, const char *budget)

@@ -28,7 +28,7 @@ enum verdict {
 /* Returns the verdict as one word, such as "ok". */
 const char *verdict_text(enum verdict v);
 
-enum use {
+enum use : uint8_t {
 	/* The backend gets new connections, and nothing is against it. */
 	USE_CHOSEN,
 	/* The backend has a fault or is drained, but is used because no other is better. */
@@ -43,9 +43,9 @@ struct backend_standing {
 	/* Each fault is one bit of `enum reason`. Other folders may only test for 0. */
 	uint32_t faults;
 	uint32_t weight; /* With weight 0, the backend gets no new connections. */
-	uint8_t use;     /* The value is an `enum use`. */
-	/* What the backend's source, such as Mesos, says about its health, as an `enum weight_reason`. */
-	uint8_t task_health;
+	enum use use;
+	/* What the backend's source, such as Mesos, says about its health. */
+	enum weight_reason task_health;
 	bool usable; /* The backend gets new connections, it listens, and its host is up. */
 	/* The backend is usable, and has at most faults that may hit only single requests. */
 	bool may_work;

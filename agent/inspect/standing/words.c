@@ -98,9 +98,9 @@ static struct cause cause_of(struct standing *s, size_t i, uint32_t reasons)
 
 	reasons &= c.row.reasons;
 	if (reasons & REASON_REFUSED) {
-		said = c.row.text = why_refusal_text(in, (enum refusal)b->refused);
+		said = c.row.text = why_refusal_text(in, b->refused);
 		c.text_has_details = true;
-		c.row.fix = why_refusal_fix(in, (enum refusal)b->refused);
+		c.row.fix = why_refusal_fix(in, b->refused);
 	} else if (reasons & REASON_TASK && notes_or_none(b->notes)->crashed) {
 		said = b->notes->origin.objection;
 		c.row.fix = standing_printf(s,

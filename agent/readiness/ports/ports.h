@@ -20,7 +20,7 @@
 #include "ipvs/model.h"
 
 /* Whether a backend can take new connections, and if not, why. The numbers are part of the document. */
-enum port_state {
+enum port_state : uint8_t {
 	PORT_UNKNOWN,   /* vipd cannot find out: counts as listening */
 	PORT_LISTENING, /* or a UDP socket is bound */
 	PORT_FULL,      /* it listens, but its accept queue has been full for a while */
@@ -40,7 +40,7 @@ bool port_state_refuses(enum port_state state);
 #define PORT_RANK_READY 2
 
 /* How a backend that listens treats its clients (outlier.h). The numbers are part of the document. */
-enum conduct {
+enum conduct : uint8_t {
 	CONDUCT_UNKNOWN,
 	CONDUCT_ANSWERS,    /* and closes normally */
 	CONDUCT_DOUBTFUL,   /* it has failed lately, so it does no better than one that fails */
@@ -52,14 +52,14 @@ enum conduct {
 };
 
 /* For how long a full or stuck accept queue has stood still. The numbers are part of the document. */
-enum queue_time {
+enum queue_time : uint8_t {
 	QUEUE_UNTIMED, /* its node does not see that queue */
 	QUEUE_TIMED,   /* for less than OUTLIER_HALT */
 	QUEUE_HALTED,
 };
 
 /* What the Mesos agent beside a task says of it (sources/mesos/own_tasks.h). The numbers are part of the document. */
-enum agent_word {
+enum agent_word : uint8_t {
 	AGENT_UNASKED, /* or it does not list the task as running */
 	AGENT_RUNS,    /* and has no result of a health check */
 	AGENT_PASSES,
@@ -71,16 +71,16 @@ struct port_word {
 	struct ip_addr address; /* as other nodes reach the backend */
 	uint16_t port;
 	uint8_t protocol; /* IPPROTO_TCP, IPPROTO_UDP */
-	uint8_t state;    /* enum port_state */
+	enum port_state state;
 	uint32_t task;    /* listener_task() of its id */
 	uint64_t since;   /* us since 1970, by the clock of the node that found it out */
-	uint8_t conduct;  /* enum conduct */
+	enum conduct conduct;
 	uint8_t loopback; /* AF_INET, AF_INET6: it is open on that loopback address only; else 0 */
-	uint8_t queue;    /* enum queue_time */
+	enum queue_time queue;
 	/* If it fails: only peers that it has never answered. Else: it fails such peers, too, and is excused (clients.h). */
 	bool strangers;
 	bool unclear; /* its check has passed, and has no clear result now (sources/local/holds.h) */
-	uint8_t agent; /* enum agent_word */
+	enum agent_word agent;
 	/* Never in a document: */
 	bool diverted; /* as in struct listener */
 	bool mapped;   /* REASON_MAPPED */

@@ -15,7 +15,7 @@
 
 /* ---- values ---- */
 
-enum json_kind {
+enum json_kind : uint8_t {
 	JSON_OBJECT,
 	JSON_ARRAY,
 	JSON_STRING,
@@ -36,7 +36,7 @@ struct json_value {
 		} elements;
 	};
 	uint32_t n;    /* bytes of the text, or values in an object or array */
-	uint8_t kind;  /* enum json_kind */
+	enum json_kind kind;
 	uint8_t n_key; /* 255: that, or more */
 };
 

@@ -58,7 +58,7 @@ struct mesos_task {
 	uint8_t n_addresses;
 	bool docker;           /* container type DOCKER: keeps its host port on its own node */
 	bool waiting;          /* neither runs nor is being killed, but may come to it */
-	uint8_t weight_reason; /* enum weight_reason */
+	enum weight_reason weight_reason;
 };
 #define MESOS_NO_ID UINT32_MAX
 

@@ -148,7 +148,7 @@ static void offer_label(
 	enum weight_reason reason = weight_reason_of(r, t);
 	struct offer offer = {.name = OFFER_NO_NAME,
 		.weight = reason == WEIGHT_HEALTHY,
-		.weight_reason = (uint8_t)reason};
+		.weight_reason = reason};
 	size_t n_before = r->to->n, n;
 	const struct ip_addr *addresses = backend_addresses(r, t, port, &n);
 	uint8_t family;
@@ -315,7 +315,7 @@ static void offer_to_pool(
 		.port = port,
 		.local_port = port,
 		.weight = reason == WEIGHT_HEALTHY,
-		.weight_reason = (uint8_t)reason,
+		.weight_reason = reason,
 		.by = offerer_of(r, s->task)};
 
 	mapping = find_mapping(s->task->task, agent, &offer);

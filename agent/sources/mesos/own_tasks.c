@@ -25,11 +25,10 @@
 
 struct task {
 	struct own_task known;
-	/* The task's health according to the master (enum weight_reason): now, and when the Mesos agent last
-	 * answered. */
-	uint8_t reason, reason_then;
-	/* The task's state (enum agent_word) in the agent's answer that is being read. */
-	uint8_t heard;
+	/* The task's health according to the master: now, and when the Mesos agent last answered. */
+	enum weight_reason reason, reason_then;
+	/* The task's state in the agent's answer that is being read. */
+	enum agent_word heard;
 };
 
 struct own_tasks {

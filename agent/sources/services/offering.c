@@ -302,7 +302,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 			.objection = find_objection(from, o)}};
 	struct offer offer = {.name = OFFER_NO_NAME,
 		.weight = weight_reason(from, o) == WEIGHT_HEALTHY,
-		.weight_reason = (uint8_t)weight_reason(from, o),
+		.weight_reason = weight_reason(from, o),
 		.port = o->port,
 		.local_port = o->port};
 	struct offerer by = {.task = task,
