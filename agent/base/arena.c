@@ -8,6 +8,7 @@
 #include "agent/base/arena.h"
 
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -90,11 +91,11 @@ void arena_reset(struct arena *a)
 static struct block *block_new(struct arena *a, size_t n)
 {
 	struct block *b;
-	size_t size = n > a->block_size / 4 ? n : a->block_size;
+	size_t size = n > a->block_size / 4 ? n : a->block_size, n_bytes;
 
-	if (size > SIZE_MAX - sizeof *b)
+	if (ckd_add(&n_bytes, sizeof *b, size))
 		abort();
-	b = xrealloc(NULL, 1, sizeof *b + size);
+	b = xrealloc(NULL, 1, n_bytes);
 	b->size = size;
 	b->used = 0;
 	ASAN_POISON_MEMORY_REGION(b->data, size);
@@ -123,26 +124,34 @@ static void *take(struct arena *a, size_t n)
 	return p;
 }
 
-void *arena_reserve(struct arena *a, size_t n)
+void *arena_reserve(struct arena *a, size_t n, size_t size)
 {
 	const size_t align = _Alignof(max_align_t);
 	struct block *b = a->blocks;
+	size_t n_bytes;
 
+	if (ckd_mul(&n_bytes, n, size))
+		abort();
 	if (b) {
 		size_t pad = -b->used & (align - 1);
 		b->used = b->size - b->used < pad ? b->size : b->used + pad;
 	}
-	return take(a, n);
+	return take(a, n_bytes);
+}
+
+void *arena_array(struct arena *a, size_t n, size_t size)
+{
+	return memset(arena_reserve(a, n, size), 0, n * size);
 }
 
 void *arena_alloc(struct arena *a, size_t n)
 {
-	return memset(arena_reserve(a, n), 0, n);
+	return arena_array(a, n, 1);
 }
 
 void *arena_copy(struct arena *a, const void *bytes, size_t n)
 {
-	void *copy = arena_reserve(a, n);
+	void *copy = arena_reserve(a, n, 1);
 
 	return n ? memcpy(copy, bytes, n) : copy;
 }

@@ -2,6 +2,7 @@
 #include "agent/base/scaled.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 
 #include "agent/base/util.h"
 
@@ -23,7 +24,7 @@ int parse_scaled(const char *text, const struct suffix *suffixes, uint64_t *ret)
 		return -ERANGE;
 	for (; suffixes->text; suffixes++)
 		if (strcmp(end, suffixes->text) == 0) {
-			if (__builtin_mul_overflow((uint64_t)n, suffixes->factor, ret))
+			if (ckd_mul(ret, n, suffixes->factor))
 				return -ERANGE;
 			return 0;
 		}

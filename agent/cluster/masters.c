@@ -84,7 +84,7 @@ void masters_publish(const struct masters *m, const struct node *node, struct vi
 	add(&l, &node->address);
 	add(&l, &node->address6);
 	l.n = addresses_sort(l.addresses, l.n);
-	table->masters = arena_alloc(table->arena, l.n * sizeof(*table->masters));
+	table->masters = arena_array(table->arena, l.n, sizeof(*table->masters));
 	for (size_t i = 0; i < l.n; i++)
 		table->masters[i] = l.addresses[i];
 	table->n_masters = l.n;

@@ -490,9 +490,9 @@ static void add_watched(void *userdata, uint8_t protocol, const struct vip_backe
 /* Keeps the first port of each task, then the second one, and so on. So no task can crowd out another. */
 static void limit_watched(struct checker *c, struct arena *arena)
 {
-	size_t *n_ports = arena_alloc(arena, c->n_watched * sizeof(size_t)); /* by task */
-	size_t *round = arena_alloc(arena, c->n_watched * sizeof(size_t));   /* by port */
-	size_t *room = arena_alloc(arena, c->n_watched * sizeof(size_t));    /* by round */
+	size_t *n_ports = arena_array(arena, c->n_watched, sizeof(size_t)); /* by task */
+	size_t *round = arena_array(arena, c->n_watched, sizeof(size_t));   /* by port */
+	size_t *room = arena_array(arena, c->n_watched, sizeof(size_t));    /* by round */
 	size_t n = 0;
 	struct strset tasks;
 

@@ -25,7 +25,7 @@ struct merger {
  * a service asks for are added. */
 static void note_backends(struct offers *o, const struct vip_table *tasks)
 {
-	struct ip_addr *wanted = arena_alloc(o->scratch, o->n * sizeof(*wanted));
+	struct ip_addr *wanted = arena_array(o->scratch, o->n, sizeof(*wanted));
 	size_t n = 0;
 
 	for (size_t i = 0; i < o->n; i++)
@@ -108,7 +108,7 @@ static struct vip only_tasks(struct merger *m, const struct vip *from)
 		return (struct vip){0};
 	if (n_tasks == from->n_backends)
 		return vip;
-	vip.backends = arena_alloc(m->table->arena, n_tasks * sizeof(*vip.backends));
+	vip.backends = arena_array(m->table->arena, n_tasks, sizeof(*vip.backends));
 	vip.n_backends = 0;
 	for (size_t i = 0; i < from->n_backends; i++)
 		if (!is_service(m, &from->backends[i]))
@@ -131,7 +131,7 @@ static struct vip join(struct arena *arena, const struct vip *a, const struct vi
 	size_t n = a->n_backends + b->n_backends;
 	struct vip vip = {.key = a->key,
 		.name = a->name ? a->name : b->name,
-		.backends = arena_alloc(arena, n * sizeof(*vip.backends))};
+		.backends = arena_array(arena, n, sizeof(*vip.backends))};
 
 	memcpy(vip.backends, a->backends, a->n_backends * sizeof(*vip.backends));
 	memcpy(vip.backends + a->n_backends, b->backends, b->n_backends * sizeof(*vip.backends));
@@ -145,7 +145,7 @@ static struct vip join(struct arena *arena, const struct vip *a, const struct vi
 static void merge_vips(struct merger *m)
 {
 	struct vip_table *t = m->table;
-	struct vip *vips = arena_reserve(t->arena, (t->n_vips + m->tasks->n_vips) * sizeof(*vips));
+	struct vip *vips = arena_reserve(t->arena, t->n_vips + m->tasks->n_vips, sizeof(*vips));
 	size_t n = 0, at = 0;
 
 	for (size_t i = 0; i < m->tasks->n_vips; i++) {
@@ -172,8 +172,7 @@ static void merge_vips(struct merger *m)
 static void merge_left(struct merger *m, uint64_t now)
 {
 	struct vip_table *t = m->table;
-	struct vip_owner *left =
-		arena_alloc(t->arena, (t->n_left + m->tasks->n_left) * sizeof(*left));
+	struct vip_owner *left = arena_array(t->arena, t->n_left + m->tasks->n_left, sizeof(*left));
 	size_t n = 0;
 
 	for (size_t i = 0; i < t->n_left; i++)
@@ -192,7 +191,7 @@ static void merge_left(struct merger *m, uint64_t now)
 void vip_table_add_rejections(struct vip_table *t, const struct vip_table *from)
 {
 	size_t n = from->n_rejections + t->n_rejections;
-	struct rejection *list = arena_alloc(t->arena, n * sizeof(*list));
+	struct rejection *list = arena_array(t->arena, n, sizeof(*list));
 
 	for (size_t i = 0; i < n; i++)
 		list[i] = i < t->n_rejections ? t->rejections[i]

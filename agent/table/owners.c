@@ -96,7 +96,7 @@ static void note_previous(struct decision *d)
 
 	d->holds = arena_alloc(d->scratch, in->n_previous);
 	d->claimed = arena_alloc(d->scratch, in->n_previous);
-	d->by_name = arena_alloc(d->scratch, in->n_previous * sizeof(*d->by_name));
+	d->by_name = arena_array(d->scratch, in->n_previous, sizeof(*d->by_name));
 	for (uint32_t i = 0; i < in->n_previous; i++) {
 		const struct vip_owner *o = &in->previous[i];
 		bool over = o->left && in->now > o->left && in->now - o->left > OWNERS_KEPT;
@@ -218,7 +218,7 @@ static void decide_address(struct decision *d, struct owner_claim **claims, size
 static void decide_addresses(struct decision *d)
 {
 	const struct owners_input *in = d->in;
-	struct owner_claim **list = arena_alloc(d->scratch, in->n_claims * sizeof(*list));
+	struct owner_claim **list = arena_array(d->scratch, in->n_claims, sizeof(*list));
 	size_t n = 0, end;
 
 	for (size_t i = 0; i < in->n_claims; i++)
@@ -297,7 +297,7 @@ static const char *other_name(const struct owners_input *in, const struct owner_
 static struct owner_claim **sort_names(struct decision *d, size_t *ret_n)
 {
 	const struct owners_input *in = d->in;
-	struct owner_claim **list = arena_alloc(d->scratch, in->n_claims * sizeof(*list));
+	struct owner_claim **list = arena_array(d->scratch, in->n_claims, sizeof(*list));
 
 	*ret_n = 0;
 	for (size_t i = 0; i < in->n_claims; i++)
@@ -358,8 +358,8 @@ static bool keeps_address(struct decision *d, struct owner_claim *c)
 static struct ip_addr *taken_addresses(const struct decision *d, size_t *ret_n)
 {
 	const struct owners_input *in = d->in;
-	struct ip_addr *taken = arena_alloc(d->scratch,
-		(in->n_nodes + in->n_held + in->n_previous + in->n_claims) * sizeof(*taken));
+	struct ip_addr *taken = arena_array(d->scratch,
+		in->n_nodes + in->n_held + in->n_previous + in->n_claims, sizeof(*taken));
 	size_t n = 0;
 
 	for (size_t i = 0; i < in->n_held; i++)
@@ -394,7 +394,7 @@ static int drawn_cmp(const void *pa, const void *pb)
 static void place_names(struct decision *d, uint8_t family)
 {
 	const struct owners_input *in = d->in;
-	struct drawn *news = arena_alloc(d->scratch, in->n_claims * sizeof(*news));
+	struct drawn *news = arena_array(d->scratch, in->n_claims, sizeof(*news));
 	struct names_entry *entries;
 	size_t n = 0, n_taken;
 	struct ip_addr *taken = taken_addresses(d, &n_taken);
@@ -409,7 +409,7 @@ static void place_names(struct decision *d, uint8_t family)
 	if (n == 0)
 		return;
 	qsort(news, n, sizeof(*news), drawn_cmp);
-	entries = arena_alloc(d->scratch, n * sizeof(*entries));
+	entries = arena_array(d->scratch, n, sizeof(*entries));
 	for (size_t i = 0; i < n; i++)
 		entries[i] = news[i].entry;
 	names_allocate_beside(entries, n, taken, n_taken, range_of(in, family), &in->others);
@@ -453,14 +453,14 @@ static struct vip_owner copy_owner(const struct owners_input *in, const struct v
 static struct vip_owner *without_claims(const struct decision *d, size_t *ret_n)
 {
 	const struct owners_input *in = d->in;
-	uint32_t *counts = arena_alloc(d->scratch, in->n_previous * sizeof(*counts));
+	uint32_t *counts = arena_array(d->scratch, in->n_previous, sizeof(*counts));
 	struct strset frameworks;
 	struct vip_owner *left;
 	size_t n = 0;
 
 	for (size_t i = 0; i < in->n_previous; i++)
 		n += d->holds[i] && !d->claimed[i];
-	left = arena_alloc(in->arena, n * sizeof(*left));
+	left = arena_array(in->arena, n, sizeof(*left));
 	strset_init(&frameworks, d->scratch);
 	*ret_n = 0;
 	for (size_t i = 0; i < in->n_previous; i++) {
@@ -562,7 +562,7 @@ struct vip_owner *owners_of_both(const struct vip_table *tasks, const struct vip
 	size_t n = (tasks ? tasks->n_vips + tasks->n_left : 0) +
 		   (services ? services->n_vips + services->n_left : 0);
 	struct collection c = {
-		.arena = arena, .list = arena_alloc(arena, n * sizeof(*c.list)), .zone = zone};
+		.arena = arena, .list = arena_array(arena, n, sizeof(*c.list)), .zone = zone};
 
 	if (tasks)
 		collect(&c, tasks);

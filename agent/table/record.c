@@ -566,7 +566,7 @@ static void begin_vip(struct table_maker *m, const struct service_key *key)
 	m->end = m->fresh.at = find_part(&m->fresh, &m->vip, PART_BACKEND + 1);
 	m->old.at = find_part(&m->old, &m->vip, PART_BACKEND + 1);
 	m->vip.backends =
-		arena_reserve(m->scratch, (m->end - m->n_read) * sizeof(*m->vip.backends));
+		arena_reserve(m->scratch, m->end - m->n_read, sizeof(*m->vip.backends));
 }
 
 /* The next record of a VIP that the two sets do not share; NULL: none. */
@@ -607,7 +607,7 @@ static void replace_vips(struct table_maker *m)
 	struct vip_table *t = m->table;
 	size_t at = 0;
 
-	t->vips = arena_reserve(t->arena, (last->n_vips + m->n_changed) * sizeof(*t->vips));
+	t->vips = arena_reserve(t->arena, last->n_vips + m->n_changed, sizeof(*t->vips));
 	for (size_t i = 0; i < m->n_changed; i++) {
 		const struct vip *vip = &m->changed[i];
 		size_t next = array_lower_bound(
@@ -701,10 +701,10 @@ void table_maker_begin(struct table_maker *m, const struct record *const *record
 	m->table = t;
 	t->arena = m->arena = arena_new();
 	t->n_kept[KEPT_UNREACHABLE] = m->last->n_kept[KEPT_UNREACHABLE];
-	t->agents = arena_alloc(m->arena, n_agents * sizeof(*t->agents));
-	t->zones.list = arena_alloc(m->arena, n_agents * sizeof(*t->zones.list));
-	t->masters = arena_alloc(m->arena, n_masters * sizeof(*t->masters));
-	t->left = arena_alloc(m->arena, n_owners * sizeof(*t->left));
+	t->agents = arena_array(m->arena, n_agents, sizeof(*t->agents));
+	t->zones.list = arena_array(m->arena, n_agents, sizeof(*t->zones.list));
+	t->masters = arena_array(m->arena, n_masters, sizeof(*t->masters));
+	t->left = arena_array(m->arena, n_owners, sizeof(*t->left));
 }
 
 static struct vip_table *end_table(struct table_maker *m)

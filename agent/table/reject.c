@@ -36,7 +36,7 @@ static const char *keep_text(struct reject_list *l, const char *text)
 static void keep(struct reject_list *l, const struct rejection *r, const char *detail)
 {
 	if (!(l->n & (l->n - 1))) { /* full at each power of two */
-		struct rejection *larger = arena_alloc(l->arena, (2 * l->n + 1) * sizeof *larger);
+		struct rejection *larger = arena_array(l->arena, 2 * l->n + 1, sizeof *larger);
 
 		l->list = l->n ? memcpy(larger, l->list, l->n * sizeof *larger) : larger;
 	}

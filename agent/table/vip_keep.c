@@ -92,8 +92,8 @@ static void find_staying(struct merge *m)
 {
 	const struct vip_table *old = m->old;
 
-	m->hosts = arena_alloc(m->scratch, vip_table_count_backends(old) * sizeof *m->hosts);
-	m->stay = arena_alloc(m->scratch, old->n_vips * sizeof *m->stay);
+	m->hosts = arena_array(m->scratch, vip_table_count_backends(old), sizeof *m->hosts);
+	m->stay = arena_array(m->scratch, old->n_vips, sizeof *m->stay);
 	for (size_t i = 0; i < old->n_vips; i++) {
 		const struct vip *from = &old->vips[i];
 		struct vip *to = &m->stay[m->n_stay];
@@ -107,8 +107,8 @@ static void find_staying(struct merge *m)
 			if (kept != KEPT_RECOVERED)
 				m->hosts[m->n_hosts++] = from->backends[k].agent;
 			if (!to->n_backends)
-				to->backends = arena_alloc(
-					m->scratch, (from->n_backends - k) * sizeof *to->backends);
+				to->backends = arena_array(
+					m->scratch, from->n_backends - k, sizeof *to->backends);
 			to->backends[to->n_backends] = from->backends[k];
 			to->backends[to->n_backends++].kept = kept;
 		}
@@ -173,8 +173,8 @@ static void name_family(struct merge *m, const struct address_range *range)
 	struct naming naming = {
 		.scratch = m->scratch,
 		.range = range,
-		.entries = arena_alloc(m->scratch, n * sizeof *naming.entries),
-		.taken = arena_alloc(m->scratch, n * sizeof *naming.taken),
+		.entries = arena_array(m->scratch, n, sizeof *naming.entries),
+		.taken = arena_array(m->scratch, n, sizeof *naming.taken),
 	};
 
 	note_vips(&naming, t->vips, t->n_vips);
@@ -218,7 +218,7 @@ static void name_all(struct merge *m, const struct vip_table_options *options)
 static void follow_names(struct merge *m)
 {
 	struct strset names;
-	const struct vip **vips = arena_alloc(m->scratch, m->fresh->n_vips * sizeof *vips);
+	const struct vip **vips = arena_array(m->scratch, m->fresh->n_vips, sizeof *vips);
 
 	strset_init(&names, m->scratch);
 	for (size_t i = 0; i < m->fresh->n_vips; i++) {
@@ -277,7 +277,7 @@ static void merge_backends(
 	size_t n = fresh->n_backends + stay->n_backends;
 
 	ret->n_backends = 0;
-	ret->backends = arena_alloc(m->fresh->arena, n * sizeof *ret->backends);
+	ret->backends = arena_array(m->fresh->arena, n, sizeof *ret->backends);
 	for (size_t i = 0, k = 0; i < fresh->n_backends || k < stay->n_backends;) {
 		int c = next_backend(fresh, i, stay, k);
 
@@ -303,7 +303,7 @@ static void merge_vips(struct merge *m)
 {
 	static const struct vip none = {0};
 	struct vip_table *t = m->fresh;
-	struct vip *vips = arena_alloc(t->arena, (t->n_vips + m->n_stay) * sizeof *vips);
+	struct vip *vips = arena_array(t->arena, t->n_vips + m->n_stay, sizeof *vips);
 	size_t n = 0;
 
 	for (size_t i = 0, k = 0; i < t->n_vips || k < m->n_stay; n++) {
@@ -329,7 +329,7 @@ static void merge_agents(struct merge *m)
 	struct vip_table *t = m->fresh;
 	const struct vip_table *old = m->old;
 	struct ip_addr *agents =
-		arena_alloc(t->arena, (t->n_agents + old->n_agents) * sizeof *agents);
+		arena_array(t->arena, t->n_agents + old->n_agents, sizeof *agents);
 	size_t n = 0;
 
 	for (size_t i = 0; i < t->n_agents; i++)

@@ -57,7 +57,7 @@ static struct ip_addr *taken_addresses(struct builder *b, size_t *ret_n)
 
 	for (size_t i = 0; i < b->n_claims; i++)
 		n += b->claims[i].name == OFFER_NO_NAME;
-	taken = arena_alloc(b->scratch, n * sizeof *taken);
+	taken = arena_array(b->scratch, n, sizeof *taken);
 	*ret_n = 0;
 	for (size_t i = 0; i < b->n_claims; i++)
 		if (b->claims[i].name == OFFER_NO_NAME)
@@ -76,9 +76,9 @@ static void allocate_family(struct builder *b, const struct address_range *range
 	const struct ip_addr *taken, size_t n_taken)
 {
 	uint8_t family = range->min.family;
-	struct names_entry *entries = arena_alloc(b->scratch, b->offers->names.n * sizeof *entries);
+	struct names_entry *entries = arena_array(b->scratch, b->offers->names.n, sizeof *entries);
 	bool *wanted = arena_alloc(b->scratch, b->offers->names.n);
-	struct ip_addr *found = arena_alloc(b->scratch, b->offers->names.n * sizeof *found);
+	struct ip_addr *found = arena_array(b->scratch, b->offers->names.n, sizeof *found);
 	size_t n = 0;
 
 	for (size_t i = 0; i < b->n_claims; i++)
@@ -177,7 +177,7 @@ static void note_owner(struct builder *b, struct owning *o, size_t i)
 static struct ip_addr *backends_addresses(struct builder *b, size_t *ret_n)
 {
 	size_t n = 2 * b->n_claims;
-	struct ip_addr *list = arena_alloc(b->scratch, (n + b->offers->n_backends) * sizeof *list);
+	struct ip_addr *list = arena_array(b->scratch, n + b->offers->n_backends, sizeof *list);
 
 	for (size_t i = 0; i < b->n_claims; i++) {
 		list[2 * i] = b->claims[i].address;
@@ -196,7 +196,7 @@ static struct ip_addr *backends_addresses(struct builder *b, size_t *ret_n)
 static struct ip_addr *nodes_addresses(struct builder *b, size_t *ret_n)
 {
 	size_t n = b->offers->n_agents;
-	struct ip_addr *list = arena_alloc(b->scratch, (n + b->basis->n_nodes) * sizeof *list);
+	struct ip_addr *list = arena_array(b->scratch, n + b->basis->n_nodes, sizeof *list);
 
 	for (size_t i = 0; i < n; i++)
 		list[i] = b->offers->agents[i];
@@ -209,7 +209,7 @@ static struct ip_addr *nodes_addresses(struct builder *b, size_t *ret_n)
 /* Notes the addresses that the other side has in `t`: services for tasks, and tasks for services. */
 static void note_held(struct builder *b, const struct vip_table *t, struct owners_input *in)
 {
-	struct ip_addr *held = arena_alloc(b->scratch, t->n_vips * sizeof *held);
+	struct ip_addr *held = arena_array(b->scratch, t->n_vips, sizeof *held);
 	size_t n = 0;
 
 	for (size_t i = 0; i < t->n_vips; i++) {
@@ -291,7 +291,7 @@ static void reject_unplaced(struct builder *b, const struct owner_claim *c)
 /* Gives addresses to those who may have them. */
 static void find_owners(struct builder *b)
 {
-	struct owning o = {.owner = arena_alloc(b->scratch, b->n_claims * sizeof *o.owner)};
+	struct owning o = {.owner = arena_array(b->scratch, b->n_claims, sizeof *o.owner)};
 
 	strset_init(&o.texts, b->scratch);
 	strset_init(&o.keys, b->scratch);
@@ -316,7 +316,7 @@ static void place_claims(struct builder *b)
 	else
 		allocate_names(b);
 	drop_unplaced(b);
-	b->dns = arena_alloc(b->scratch, b->offers->names.n * sizeof *b->dns);
+	b->dns = arena_array(b->scratch, b->offers->names.n, sizeof *b->dns);
 	for (size_t i = 0; i < b->offers->names.n; i++)
 		b->dns[i] = names_whole(b->offers->names.strings[i], b->options.zone, b->arena);
 }
@@ -411,7 +411,7 @@ static size_t run_length(const struct builder *b, size_t i)
 static void add_vip(struct builder *b, const struct offer *claims, size_t n, struct vip *vip)
 {
 	*vip = (struct vip){
-		.key = claims->key, .backends = arena_reserve(b->arena, n * sizeof *vip->backends)};
+		.key = claims->key, .backends = arena_reserve(b->arena, n, sizeof *vip->backends)};
 	for (size_t i = 0; i < n; i++) {
 		if (claims[i].name != OFFER_NO_NAME) { /* others with this address are refused */
 			vip->name = b->dns[claims[i].name];
@@ -433,7 +433,7 @@ static void keep_recovered(
 	const struct offers *o = b->offers;
 
 	t->recovered =
-		arena_alloc(b->arena, (o->n_returning + o->n_recovered) * sizeof(*t->recovered));
+		arena_array(b->arena, o->n_returning + o->n_recovered, sizeof(*t->recovered));
 	for (size_t i = 0; i < o->n_returning; i++)
 		t->recovered[t->n_recovered++] = o->returning[i];
 	for (size_t i = 0; i < o->n_recovered; i++) {
@@ -453,7 +453,7 @@ static void keep_agents(struct builder *b, struct vip_table *t)
 	size_t n = addresses_sort(o->agents, o->n_agents);
 
 	keep_recovered(b, o->agents, n, t);
-	t->agents = arena_alloc(b->arena, (n + t->n_recovered) * sizeof(*t->agents));
+	t->agents = arena_array(b->arena, n + t->n_recovered, sizeof(*t->agents));
 	for (size_t i = 0; i < n; i++)
 		t->agents[i] = o->agents[i];
 	for (size_t i = 0; i < t->n_recovered; i++)
@@ -610,9 +610,9 @@ static void find_old(const struct builder *b, struct spending *s, size_t first, 
 /* Backends that were there before come first, so the newest are left out. */
 static void keep_budgets(struct builder *b)
 {
-	struct spending s = {.by_framework = arena_alloc(b->scratch,
-				     b->offers->framework_ids.n * sizeof *s.by_framework),
-		.fates = arena_alloc(b->scratch, b->n_claims),
+	struct spending s = {.by_framework = arena_array(b->scratch,
+				     b->offers->framework_ids.n, sizeof *s.by_framework),
+		.fates = arena_array(b->scratch, b->n_claims, sizeof *s.fates),
 		.max = b->basis->budget};
 	size_t n, n_kept = 0;
 
@@ -649,7 +649,7 @@ static void fill_table(struct builder *b, struct vip_table *t)
 		keep_budgets(b);
 	for (size_t i = 0; i < b->n_claims; i += run_length(b, i))
 		t->n_vips++;
-	t->vips = arena_alloc(b->arena, t->n_vips * sizeof *t->vips);
+	t->vips = arena_array(b->arena, t->n_vips, sizeof *t->vips);
 	for (size_t i = 0, k = 0, n; i < b->n_claims; i += n) {
 		n = run_length(b, i);
 		add_vip(b, b->claims + i, n, &t->vips[k++]);

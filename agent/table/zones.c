@@ -28,7 +28,7 @@ static int cmp_entry(const void *pa, const void *pb)
 struct zones zones_new(struct arena *arena, const struct node_zone *list, size_t n)
 {
 	AUTO_FREE const struct node_zone **sorted = xcalloc(n + 1, sizeof(struct node_zone *));
-	struct zones z = {.list = arena_alloc(arena, n * sizeof(*z.list))};
+	struct zones z = {.list = arena_array(arena, n, sizeof(*z.list))};
 
 	for (size_t i = 0; i < n; i++)
 		sorted[i] = &list[i];

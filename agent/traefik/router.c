@@ -333,7 +333,7 @@ bool router_next(struct arena *arena, const char **text, struct router *ret)
 		.middlewares = "",
 		.label = "",
 		.about = "",
-		.routes = arena_alloc(arena, n_words * sizeof(char *))};
+		.routes = arena_array(arena, n_words, sizeof(char *))};
 	for (char *word = strtok_r(words, " ", &save); word; word = strtok_r(NULL, " ", &save))
 		if (strchr(word, '/'))
 			ret->routes[ret->n_routes++] = word;

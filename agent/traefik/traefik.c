@@ -522,7 +522,7 @@ static bool set_routes(struct arena *arena, struct router *r, const struct traef
 {
 	bool fits = true;
 
-	r->routes = arena_alloc(arena, TRAEFIK_ROUTES_MAX * sizeof(*r->routes));
+	r->routes = arena_array(arena, TRAEFIK_ROUTES_MAX, sizeof(*r->routes));
 	for (const struct traefik_route *t = rule->routes; t && t < rule->routes + rule->n && fits;
 		t++) {
 		if (*t->host != '*' || !rule->is_vague)
@@ -554,7 +554,7 @@ static bool begins_router(const struct reading *g, const struct entry *e)
 static struct traefik_routers read_routers(const struct reading *g)
 {
 	struct traefik_routers all = {
-		.list = arena_alloc(g->arena, ROUTERS_MAX * sizeof(*all.list))};
+		.list = arena_array(g->arena, ROUTERS_MAX, sizeof(*all.list))};
 	struct traefik_rule rules[ROUTERS_MAX];
 	bool is_new = false, fits = true;
 	size_t left = ROUTES_BYTES_MAX;
@@ -615,8 +615,8 @@ struct traefik_routers traefik_read(struct arena *arena, const struct traefik_in
 	}
 	if (!has_routers)
 		return (struct traefik_routers){0};
-	g.entries = arena_alloc(arena,
-		(in->n_labels < LABELS_MAX ? in->n_labels : LABELS_MAX) * sizeof(*g.entries));
+	g.entries = arena_array(
+		arena, in->n_labels < LABELS_MAX ? in->n_labels : LABELS_MAX, sizeof(*g.entries));
 	for (const struct task_label *l = in->labels; l < in->labels + in->n_labels && !beyond; l++)
 		if (traefik_is_label(l->key) && g.n == LABELS_MAX)
 			beyond = l;

@@ -65,7 +65,7 @@ static struct set either(struct parser *p, struct set a, struct set b)
 
 	if (s.n > TRAEFIK_ROUTES_MAX || ++p->n_steps > STEPS_MAX)
 		return give_up(p, "too many parts");
-	s.routes = arena_alloc(p->arena, (s.n + 1) * sizeof(*s.routes));
+	s.routes = arena_array(p->arena, s.n + 1, sizeof(*s.routes));
 	for (size_t i = 0; i < s.n; i++)
 		s.routes[i] = i < a.n ? a.routes[i] : b.routes[i - a.n];
 	return s;
@@ -92,7 +92,7 @@ static struct set both(struct parser *p, struct set a, struct set b)
 
 	if (a.n * b.n > TRAEFIK_ROUTES_MAX || ++p->n_steps > STEPS_MAX)
 		return give_up(p, "too many parts");
-	s.routes = arena_alloc(p->arena, (a.n * b.n + 1) * sizeof(*s.routes));
+	s.routes = arena_array(p->arena, a.n * b.n + 1, sizeof(*s.routes));
 	for (size_t i = 0; i < a.n * b.n; i++) {
 		const struct traefik_route *x = &a.routes[i / b.n], *y = &b.routes[i % b.n];
 

@@ -22,8 +22,8 @@ static struct entries read_entries(const char *text)
 
 	for (const char *c = text; *c; c++)
 		n += *c == '\n';
-	e.values = arena_alloc(e.arena, n * sizeof(char *));
-	e.counts = arena_alloc(e.arena, n * sizeof(*e.counts));
+	e.values = arena_array(e.arena, n, sizeof(char *));
+	e.counts = arena_array(e.arena, n, sizeof(*e.counts));
 	strset_init(&e.keys, e.arena);
 	while ((line = strsep(&rest, "\n"))) {
 		char *value = strrchr(line, ' '), *key;

@@ -86,7 +86,7 @@ static void add_app(struct spares_wanted *to, const struct slot_group *g)
 		a.certificate = w.certificate ? arena_strdup(to->arena, w.certificate) : NULL;
 		a.port = w.port;
 		a.n_routes = w.tcp ? 0 : w.n_routes;
-		a.routes = arena_alloc(to->arena, a.n_routes * sizeof(char *));
+		a.routes = arena_array(to->arena, a.n_routes, sizeof(char *));
 		for (size_t i = 0; i < a.n_routes; i++)
 			a.routes[i] = arena_strdup(to->arena, w.routes[i]);
 		*ARRAY_ADD(to->apps, to->n) = a;
@@ -248,7 +248,7 @@ static struct index index_spares(const struct spares *s)
 	struct index x = {.arena = arena_new()};
 
 	strset_init(&x.services, x.arena);
-	x.places = arena_alloc(x.arena, s->n * sizeof(*x.places));
+	x.places = arena_array(x.arena, s->n, sizeof(*x.places));
 	for (size_t i = 0; i < s->n; i++)
 		if (s->list[i].service)
 			x.places[strset_add(
@@ -497,8 +497,8 @@ struct pool *spares_extend(const struct pool *pool, const struct spares *s)
 	e->pool = *pool;
 	e->pool.haproxy = h;
 	*h = *own;
-	h->backends = arena_alloc(e->arena, (own->n_backends + s->n) * sizeof(*h->backends));
-	h->frontends = arena_alloc(e->arena, (own->n_frontends + s->n) * sizeof(*h->frontends));
+	h->backends = arena_array(e->arena, own->n_backends + s->n, sizeof(*h->backends));
+	h->frontends = arena_array(e->arena, own->n_frontends + s->n, sizeof(*h->frontends));
 	memcpy(h->backends, own->backends, own->n_backends * sizeof(*h->backends));
 	memcpy(h->frontends, own->frontends, own->n_frontends * sizeof(*h->frontends));
 	for (size_t i = 0; i < s->n; i++) {

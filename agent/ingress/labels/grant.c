@@ -183,7 +183,7 @@ static bool was_deployed_before(const struct granting *g, const struct app *a, c
 
 static void find_leads(struct granting *g)
 {
-	const struct app **leads = arena_alloc(g->arena, g->n_apps * sizeof(const struct app *));
+	const struct app **leads = arena_array(g->arena, g->n_apps, sizeof(const struct app *));
 	struct strset names;
 
 	strset_init(&names, g->arena);
@@ -312,7 +312,7 @@ static void follow_lead(struct granting *g, struct app *a)
 	struct label_port ports[LABELS_PORTS_MAX];
 
 	read_labels(g, a, ports);
-	a->serves = arena_alloc(g->arena, a->lead->n_claims * sizeof(*a->serves));
+	a->serves = arena_array(g->arena, a->lead->n_claims, sizeof(*a->serves));
 	for (size_t i = 0; i < a->lead->n_claims; i++) {
 		const struct claim *c = &g->claims[a->lead->claim + i];
 		const struct label_port *own = &ports[c->place];
@@ -454,7 +454,7 @@ static int compare_texts(const void *a, const void *b)
 static void note_settled(struct granting *g)
 {
 	g->n_settled = g->taken.n;
-	g->settled = arena_alloc(g->arena, (g->n_settled + 1) * sizeof(*g->settled));
+	g->settled = arena_array(g->arena, g->n_settled + 1, sizeof(*g->settled));
 	for (size_t i = 0; i < g->n_settled; i++)
 		g->settled[i] = g->taken.strings[i];
 	qsort(g->settled, g->n_settled, sizeof(*g->settled), compare_texts);
@@ -662,7 +662,7 @@ static int older(const void *a, const void *b)
 
 static void grant_all(struct granting *g, const struct pool *pool, bool old, size_t *n_of_pool)
 {
-	const struct app **order = arena_alloc(g->arena, g->n_apps * sizeof(*order));
+	const struct app **order = arena_array(g->arena, g->n_apps, sizeof(*order));
 
 	for (size_t i = 0; i < g->n_apps; i++)
 		order[i] = &g->apps[i];
@@ -899,8 +899,8 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 		.ports = ports,
 		.to = to,
 		.arena = arena_new()};
-	uint32_t *app_of_task = arena_alloc(g.arena, n_tasks * sizeof(*app_of_task));
-	size_t *n_of_pool = arena_alloc(g.arena, n_pools * sizeof(*n_of_pool));
+	uint32_t *app_of_task = arena_array(g.arena, n_tasks, sizeof(*app_of_task));
+	size_t *n_of_pool = arena_array(g.arena, n_pools, sizeof(*n_of_pool));
 
 	strset_init(&g.names, g.arena);
 	strset_init(&g.owners, g.arena);
@@ -909,7 +909,7 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 	strset_init(&g.taken, g.arena);
 	gather_apps(&g, n_tasks, app_of_task);
 	find_leads(&g);
-	g.spent = arena_alloc(g.arena, g.owners.n * sizeof(*g.spent));
+	g.spent = arena_array(g.arena, g.owners.n, sizeof(*g.spent));
 	for (size_t i = 0; i < g.n_apps; i++)
 		if (g.apps[i].lead == &g.apps[i])
 			add_claims(&g, &g.apps[i]);

@@ -123,7 +123,7 @@ static const char *take_words(struct reading *r, const char *value, const char *
 {
 	const char *why = NULL;
 
-	*list = arena_alloc(r->arena, LABELS_ROUTES_MAX * sizeof(char *));
+	*list = arena_array(r->arena, LABELS_ROUTES_MAX, sizeof(char *));
 	*n_list = 0;
 	while (*(value += strspn(value, separators))) {
 		size_t n = strcspn(value, separators);
@@ -506,7 +506,7 @@ static struct label_routers read_traefik(const struct labels_input *in, struct l
 			ports[traefik_port(in->task)].disabled = true; /* traefik.enable=false */
 		return r;
 	}
-	r.places = arena_alloc(in->arena, r.all.n * sizeof(*r.places));
+	r.places = arena_array(in->arena, r.all.n, sizeof(*r.places));
 	for (size_t i = 0; i < r.all.n; i++)
 		r.places[i] = place_router(in, &r.all.list[i]);
 	guards = guards_of(in->arena, &r.all);

@@ -141,7 +141,7 @@ static struct point *add_point(struct host *h, const char *path)
 
 static void find_points(struct host *h)
 {
-	struct point *p = h->points = arena_alloc(h->arena, (h->n_claims + 1) * sizeof(*p));
+	struct point *p = h->points = arena_array(h->arena, h->n_claims + 1, sizeof(*p));
 
 	p->path = "/";
 	h->n_points = 1;
@@ -287,7 +287,7 @@ static void add_patterns(struct host *h, const struct routing_claim *patterns, s
 		if (c->verdict.is_weak || !traefik_host_fits(pattern, h->name))
 			continue;
 		if (!all) {
-			all = arena_alloc(h->arena, (h->n_claims + n) * sizeof(*all));
+			all = arena_array(h->arena, h->n_claims + n, sizeof(*all));
 			h->claims = memcpy(all, h->claims, h->n_claims * sizeof(*all));
 		}
 		all[h->n_claims] = *c;

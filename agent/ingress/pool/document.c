@@ -179,7 +179,7 @@ static bool read_list(struct json_document *d, const struct place *at, const str
 	size_t n =
 		json_object_is_type(value, json_type_array) ? json_object_array_length(value) : 0;
 	size_t size = f->shape ? f->shape->size : sizeof(char *);
-	char *items = arena_alloc(d->arena, n * size);
+	char *items = arena_array(d->arena, n, size);
 
 	if (!json_object_is_type(value, json_type_array))
 		return fail(d, at, "must be a list");

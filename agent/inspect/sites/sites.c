@@ -101,7 +101,7 @@ static const struct site_node *list_nodes(
 {
 	const struct liveness *l = cluster_liveness(s->d->cluster);
 	const struct node_report *own = balancer_report(s->d->balancer);
-	struct site_node *list = arena_alloc(s->texts, (s->reports.n + 1) * sizeof(*list));
+	struct site_node *list = arena_array(s->texts, s->reports.n + 1, sizeof(*list));
 	size_t n = 0;
 
 	if (own)

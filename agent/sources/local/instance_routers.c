@@ -139,9 +139,9 @@ struct instance_routers instance_read_routers(
 	struct traefik_routers all = traefik_read(r->arena,
 		&(struct traefik_input){i->n_tags, i->tags, i->provider, default_service(r, i)});
 	struct instance_routers found = {.has_routes = traefik_has_routes(&all),
-		.list = arena_alloc(r->arena, (all.n + 1) * sizeof(*found.list))};
-	struct group *groups = arena_alloc(r->arena, (all.n + 1) * sizeof(*groups));
-	uint16_t *ports = arena_alloc(r->arena, (all.n + 1) * sizeof(*ports));
+		.list = arena_array(r->arena, all.n + 1, sizeof(*found.list))};
+	struct group *groups = arena_array(r->arena, all.n + 1, sizeof(*groups));
+	uint16_t *ports = arena_array(r->arena, all.n + 1, sizeof(*ports));
 
 	for (size_t k = 0; k < all.n; k++)
 		if (traefik_needs_port(&all.list[k].router))

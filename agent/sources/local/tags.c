@@ -458,7 +458,7 @@ bool tags_matter(const struct reading *r, const struct instance *i)
 
 void tags_from_list(struct reading *r, json_object *list, struct instance *i)
 {
-	struct task_label *tags = arena_alloc(r->arena, length_of(list) * sizeof(*tags));
+	struct task_label *tags = arena_array(r->arena, length_of(list), sizeof(*tags));
 
 	i->tags = tags;
 	i->n_tags = 0;

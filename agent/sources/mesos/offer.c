@@ -213,7 +213,7 @@ static void resolve_agents(struct reader *r, const struct vip_table_options *opt
 	const struct mesos_state *s = r->state;
 	bool *asked = arena_alloc(r->to->scratch, s->n_agents);
 
-	r->agents = arena_alloc(r->to->scratch, s->n_agents * sizeof *r->agents);
+	r->agents = arena_array(r->to->scratch, s->n_agents, sizeof *r->agents);
 	for (size_t i = 0; i < s->n_agents; i++)
 		r->agents[i] = s->agents[i].address;
 	for (size_t i = 0; options && options->resolve && i < s->n_tasks; i++) {
@@ -239,16 +239,16 @@ static void tell_agents(struct reader *r)
 	for (size_t i = 0; i < s->n_agents; i++)
 		if (s->agents[i].zone)
 			offers_add_zone(to, &r->agents[i], s->agents[i].zone);
-	to->returning = arena_alloc(to->scratch, s->n_agents * sizeof(*to->returning));
+	to->returning = arena_array(to->scratch, s->n_agents, sizeof(*to->returning));
 	for (size_t i = 0; i < s->n_agents; i++)
 		if (s->agents[i].returning)
 			to->returning[to->n_returning++] = r->agents[i];
 	to->n_recovered = s->n_recovered;
-	to->recovered = arena_alloc(to->scratch, s->n_recovered * sizeof(*to->recovered));
+	to->recovered = arena_array(to->scratch, s->n_recovered, sizeof(*to->recovered));
 	for (size_t i = 0; i < s->n_recovered; i++)
 		to->recovered[i] = s->recovered[i].address;
 	to->n_unreachable = s->n_unreachable;
-	to->unreachable = arena_alloc(to->arena, s->n_unreachable * sizeof(*to->unreachable));
+	to->unreachable = arena_array(to->arena, s->n_unreachable, sizeof(*to->unreachable));
 	for (size_t i = 0; i < s->n_unreachable; i++) {
 		const struct unreachable_task *t = &s->unreachable[i];
 		bool again = i && t->framework_id == t[-1].framework_id; /* many in a row are */
@@ -356,7 +356,7 @@ static bool describe_task(
 		return false;
 	if (!is_on_host(m, &ret->agent))
 		ret->container = m->addresses[0];
-	ret->ports = ports = arena_alloc(r->to->scratch, m->n_ports * sizeof(*ports));
+	ret->ports = ports = arena_array(r->to->scratch, m->n_ports, sizeof(*ports));
 	for (size_t i = 0; i < m->n_ports; i++)
 		if (m->ports[i].protocol == IPPROTO_TCP)
 			ports[ret->n_ports++] = running_port(&m->ports[i]);
@@ -419,7 +419,7 @@ static void keep_left(struct publishing *p, struct vip_table *t)
 {
 	if (p->n_left)
 		qsort(p->left, p->n_left, sizeof(*p->left), array_cmp_address);
-	t->left = arena_alloc(t->arena, p->n_left * sizeof(*t->left));
+	t->left = arena_array(t->arena, p->n_left, sizeof(*t->left));
 	for (size_t i = 0; i < p->n_left; i++)
 		if (!i || array_cmp_address(&p->left[i], &p->left[i - 1]) != 0)
 			t->left[t->n_left++] = p->left[i];
@@ -467,7 +467,7 @@ static void publish(struct publishing *p, const struct selector *selector)
 	struct offers *o = p->reader->to;
 
 	selector->publish(selector->userdata, p->tasks, p->n, before ? before->pools : NULL, &to);
-	o->wishes = arena_alloc(o->scratch, o->names.n * sizeof(*o->wishes));
+	o->wishes = arena_array(o->scratch, o->names.n, sizeof(*o->wishes));
 	for (size_t i = 0; i < p->n_wishes; i++) {
 		const struct wish *w = &p->wishes[i];
 		uint32_t name = strset_find(&o->names, w->service, strlen(w->service));

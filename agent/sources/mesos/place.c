@@ -18,16 +18,16 @@ void placer_init(struct placer *p, struct task_pool *pool, struct arena *arena, 
 		.n_seen = 16};
 	while (p->n_seen < 4 * n_tasks)
 		p->n_seen *= 2;
-	p->seen = arena_alloc(p->scratch, p->n_seen * sizeof *p->seen);
+	p->seen = arena_array(p->scratch, p->n_seen, sizeof *p->seen);
 	p->frameworks =
-		arena_alloc(s->arena, (p->framework_ids->n + n_frameworks) * sizeof *p->frameworks);
-	p->agents = arena_alloc(p->scratch, (p->agent_ids->n + n_agents) * sizeof *p->agents);
+		arena_array(s->arena, p->framework_ids->n + n_frameworks, sizeof *p->frameworks);
+	p->agents = arena_array(p->scratch, p->agent_ids->n + n_agents, sizeof *p->agents);
 	s->pool = task_pool_ref(pool);
 	s->n_ids = n_frameworks + n_agents;
 	s->master = "";
-	s->agents = arena_alloc(s->arena, n_agents * sizeof *s->agents);
-	s->recovered = arena_alloc(s->arena, n_agents * sizeof *s->recovered);
-	s->tasks = arena_alloc(s->arena, n_tasks * sizeof *s->tasks);
+	s->agents = arena_array(s->arena, n_agents, sizeof *s->agents);
+	s->recovered = arena_array(s->arena, n_agents, sizeof *s->recovered);
+	s->tasks = arena_array(s->arena, n_tasks, sizeof *s->tasks);
 }
 
 /* A framework chooses its name, which is then looked at for each of its labels. It is also

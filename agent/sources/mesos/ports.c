@@ -75,7 +75,7 @@ static void keep_labels(
 
 	for (const struct port_label *l = labels; l; l = l->next)
 		n++;
-	port->vips = arena_alloc(arena, n * sizeof *port->vips);
+	port->vips = arena_array(arena, n, sizeof *port->vips);
 	for (; labels; labels = labels->next)
 		if (!has_value(port, labels->value))
 			port->vips[port->n_vips++] =
@@ -85,7 +85,7 @@ static void keep_labels(
 struct mesos_port *port_set_keep(
 	const struct port_set *set, bool all, struct arena *arena, size_t *ret_n)
 {
-	struct mesos_port *ports = arena_alloc(arena, set->n * sizeof *ports);
+	struct mesos_port *ports = arena_array(arena, set->n, sizeof *ports);
 	size_t n = 0;
 
 	for (size_t i = 0; i < set->n; i++) {

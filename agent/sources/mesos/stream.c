@@ -555,7 +555,7 @@ struct mesos_state *mesos_stream_state(struct mesos_stream *s)
 	state = placer.state;
 	state->n_bytes = s->n_state;
 	state->n_tasks_seen = s->n_unlabelled;
-	state->unreachable = arena_alloc(state->arena, n_tasks * sizeof(*state->unreachable));
+	state->unreachable = arena_array(state->arena, n_tasks, sizeof(*state->unreachable));
 	for (const struct member *a = s->agents; a; a = a->hh.next) {
 		const struct element_agent agent = {a->id, a->name, a->detail, a->zone};
 

@@ -132,7 +132,7 @@ static struct vip_table *select_vips(const struct build *b, struct vip_table *fr
 static void add_offers(const struct catalog *c, const struct home *home, struct offers *to)
 {
 	uint32_t framework = UINT32_MAX, number = 0, name = strset_number(&to->names, home->name);
-	struct ip_addr *agents = arena_reserve(to->scratch, home->n * sizeof(*agents));
+	struct ip_addr *agents = arena_reserve(to->scratch, home->n, sizeof(*agents));
 
 	if (home->n_backends)
 		*ARRAY_ADD(to->backends, to->n_backends) = home->address;
@@ -288,7 +288,7 @@ static void replace_vips(const struct build *b, struct vip_table *t)
 	AUTO_FREE struct vip_change *changes = vip_table_changes(b->old, b->fresh, &n);
 
 	t->vips = arena_reserve(
-		t->arena, (last->n_vips - b->old->n_vips + b->fresh->n_vips) * sizeof(*t->vips));
+		t->arena, last->n_vips - b->old->n_vips + b->fresh->n_vips, sizeof(*t->vips));
 	for (size_t i = 0; i < n; i++) {
 		struct vip_change *change = &changes[i];
 		size_t next = array_lower_bound(last->vips, last->n_vips, sizeof(*last->vips),
@@ -319,7 +319,7 @@ static void copy_findings(struct vip_table *t, const struct vip_table *from)
 	t->rejections = kept.list;
 	memcpy(t->n_rejected, from->n_rejected, sizeof(t->n_rejected));
 	t->n_left = from->n_left;
-	t->left = arena_alloc(t->arena, t->n_left * sizeof(*t->left));
+	t->left = arena_array(t->arena, t->n_left, sizeof(*t->left));
 	for (size_t i = 0; i < t->n_left; i++)
 		t->left[i] = owners_copy(t->arena, &from->left[i]);
 }
