@@ -513,7 +513,7 @@ static bool reload_config(struct life *l)
 {
 	AUTO_FREE char *text = NULL;
 	size_t n = 0;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 	struct config *fresh = l->options->load_config(l->options->userdata, out);
 
 	if (fresh)

@@ -117,10 +117,8 @@ static ssize_t write_filtered(void *filter, const char *bytes, size_t n)
 	struct disarmer *f = filter;
 	AUTO_FREE char *text = NULL;
 	size_t n_text;
-	FILE *to = open_memstream(&text, &n_text);
+	FILE *to = xopen_memstream(&text, &n_text);
 
-	if (!to)
-		abort(); /* out of memory */
 	for (size_t i = 0; i < n; i++)
 		filter_byte(f, bytes[i], to);
 	fclose(to);

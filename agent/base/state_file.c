@@ -552,12 +552,10 @@ static void drop(const struct state_file *f, void *content)
 static void make_bytes(
 	const struct state_format *format, const void *content, struct state_content *c)
 {
-	FILE *out = open_memstream(&c->bytes, &c->n);
+	FILE *out = xopen_memstream(&c->bytes, &c->n);
 	AUTO_FREE char *line = NULL;
 	size_t n_line;
 
-	if (!out)
-		abort(); /* out of memory */
 	if (format->put)
 		format->put(out, content);
 	else
@@ -663,9 +661,7 @@ static bool write_step(struct state_file *f, const void *next)
 	if (!f->format->put_step || !f->content || f->size < STATE_LARGE ||
 		(size_t)f->disk.n_changes >= f->size)
 		return false;
-	out = open_memstream(&f->changes.bytes, &f->changes.n);
-	if (!out)
-		abort(); /* out of memory */
+	out = xopen_memstream(&f->changes.bytes, &f->changes.n);
 	f->format->put_step(out, f->content, next);
 	if (ferror(out) || fclose(out) != 0)
 		abort();

@@ -123,6 +123,11 @@ char *xasprintf(const char *format, ...)
 	return must(r < 0 ? NULL : ret);
 }
 
+FILE *xopen_memstream(char **text, size_t *n)
+{
+	return must(open_memstream(text, n));
+}
+
 char *file_content(const char *path)
 {
 	AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);

@@ -3,6 +3,7 @@
 /* Time, memory, cleanup, and the content of files. */
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -38,6 +39,7 @@ void *xrealloc(void *p, size_t n, size_t size);
 char *xstrdup(const char *s);
 char *xstrndup(const char *s, size_t n);
 __attribute__((format(printf, 1, 2))) char *xasprintf(const char *format, ...);
+FILE *xopen_memstream(char **text, size_t *n);
 
 /* The content of a file, as text. NULL: see errno. Caller frees. */
 char *file_content(const char *path);

@@ -278,7 +278,7 @@ static char *readers_of(const struct config *c)
 {
 	char *text, address[IP_ADDR_STRLEN];
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	for (size_t i = 0; i < c->ingress_readers.n; i++) {
 		const struct prefix *p = &c->ingress_readers.list[i];

@@ -45,7 +45,7 @@ static char *list_logins(const struct pool *p)
 {
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	for (size_t k = 0; k < p->haproxy->n_backends; k++)
 		if (p->haproxy->backends[k].auth)

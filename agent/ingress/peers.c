@@ -54,10 +54,8 @@ static void save(struct peers *p)
 {
 	char *text = NULL, address[IP_ADDR_STRLEN];
 	size_t size;
-	FILE *f = open_memstream(&text, &size);
+	FILE *f = xopen_memstream(&text, &size);
 
-	if (!f)
-		abort(); /* out of memory */
 	for (size_t i = 0; i < p->n; i++)
 		fprintf(f, "%s\n", ip_addr_format(&p->list[i], address));
 	if (fclose(f) != 0)

@@ -69,7 +69,7 @@ char *vips_of_pool(const struct pool *p)
 
 	if (!pool_selects_vips(p))
 		return NULL;
-	out = open_memstream(&text, &n);
+	out = xopen_memstream(&text, &n);
 	for (size_t i = 0; i < p->haproxy->n_backends; i++) {
 		const struct pool_backend *b = &p->haproxy->backends[i];
 

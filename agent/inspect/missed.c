@@ -44,15 +44,6 @@ static uint64_t wall_s(void)
 	return wall_us() / 1000000;
 }
 
-static FILE *open_text(char **text, size_t *n)
-{
-	FILE *f = open_memstream(text, n);
-
-	if (!f)
-		abort(); /* Memory has run out. */
-	return f;
-}
-
 static void put_line(FILE *f, struct gone_name line)
 {
 	fprintf(f, "%" PRIu64 " %s\n", line.since, line.name);
@@ -68,7 +59,7 @@ static char *bare_name(const char *name)
 static void note_change(struct missed *m, struct gone_name line)
 {
 	if (!m->unsaved)
-		m->unsaved = open_text(&m->changes, &m->n_changes);
+		m->unsaved = xopen_memstream(&m->changes, &m->n_changes);
 	put_line(m->unsaved, line);
 }
 
@@ -84,7 +75,7 @@ static void save(struct missed *m)
 	if (state_file_takes_changes(m->file)) {
 		state_file_add(m->file, m->changes, m->n_changes);
 	} else {
-		f = open_text(&text, &n);
+		f = xopen_memstream(&text, &n);
 		gone_names_save(m->names, f);
 		fclose(f);
 		state_file_save(m->file, text);
@@ -167,7 +158,7 @@ static void tell_others(struct missed *m)
 	const struct gone_name *g = NULL;
 	AUTO_FREE char *text = NULL;
 	size_t n, n_names = 0;
-	FILE *f = open_text(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 	int r;
 
 	while (n_names < MISSED_MAX && (g = gone_names_next_asked(m->names, g, now_ns()))) {
@@ -262,7 +253,7 @@ int missed_forget(const struct daemon *d, struct gone_name name)
 	AUTO_FREE char *text = NULL;
 	char *rest = old;
 	size_t n;
-	FILE *f = open_text(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
 	name.since = MAX(name.since, wall_s()); /* The clock of a client's host may be ahead. */
 	put_line(f, name);

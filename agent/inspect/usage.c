@@ -99,11 +99,9 @@ static void write_document(
 {
 	AUTO_FREE char *text = NULL;
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 	int r;
 
-	if (!f)
-		abort(); /* Memory has run out. */
 	put(u, f);
 	fclose(f);
 	r = facts_set(u->d->facts, key, (const uint8_t *)text, n);

@@ -38,10 +38,8 @@ void closed_ports_save(struct state_file *file, const struct nft_ports *ports)
 {
 	char *text = NULL, port[SERVICE_KEY_STRLEN];
 	size_t size;
-	FILE *f = open_memstream(&text, &size);
+	FILE *f = xopen_memstream(&text, &size);
 
-	if (!f)
-		abort(); /* out of memory */
 	for (size_t i = 0; i < ports->n; i++)
 		fprintf(f, "%s %s\n", boot_id(), service_key_format(&ports->list[i], port));
 	if (fclose(f) != 0)

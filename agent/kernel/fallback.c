@@ -119,7 +119,7 @@ static char *file_text(const struct networks *all)
 {
 	char *text, line[PREFIX_STRLEN];
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	fputs(HEAD "\n", out);
 	for (size_t i = 0; i < all->n; i++)

@@ -239,10 +239,8 @@ char *lingering_take_changes(struct lingering *l)
 {
 	char *text = NULL;
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort(); /* out of memory */
 	for (size_t i = 0; i < l->n_unsaved; i++) {
 		const struct service_key *key = &l->unsaved[i];
 		const char *name =

@@ -181,11 +181,9 @@ static void tell_others(const struct remaining *r)
 {
 	char *text = NULL, vip[IP_ADDR_STRLEN], backend[IP_ADDR_STRLEN];
 	size_t n = 0;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 	int error;
 
-	if (!f)
-		abort(); /* out of memory */
 	if (*r->counted)
 		fprintf(f, "%s\n", r->counted);
 	if (*own_pools(r))

@@ -188,10 +188,8 @@ char *primary_record_format(const struct primary_record *r, const char *name)
 	const struct primary_progress *p = &r->progress;
 	char *text, address[IP_ADDR_STRLEN];
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort(); /* out of memory */
 	fprintf(f, "name %s\nspoken %" PRIu32 "\n", name, r->spoken);
 	if (r->database.term)
 		fprintf(f, "database %" PRIu32 " %" PRIu32 " %" PRIu64 " %" PRIu64 "\n",

@@ -79,10 +79,8 @@ char *vip_table_to_json(const struct vip_table *t)
 {
 	char *text = NULL;
 	size_t size = 0;
-	FILE *f = open_memstream(&text, &size);
+	FILE *f = xopen_memstream(&text, &size);
 
-	if (!f)
-		abort();
 	fputc('[', f);
 	for (size_t i = 0; i < t->n_vips; i++) {
 		fputs(i ? ",\n " : "", f);

@@ -163,10 +163,8 @@ static size_t read_section(struct offered_list *to, const char *text)
 {
 	AUTO_FREE char *said = NULL;
 	size_t n_said, n;
-	FILE *f = open_memstream(&said, &n_said);
+	FILE *f = xopen_memstream(&said, &n_said);
 
-	if (!f)
-		abort(); /* out of memory */
 	n = offered_read(to,
 		&(struct offered_file){.text = text, .path = "", .trusted = true, .remarks = f}, f);
 	fclose(f);

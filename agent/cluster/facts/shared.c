@@ -47,10 +47,8 @@ static void put_all(FILE *f, struct exchange *e, void (*put)(FILE *f, const stru
 struct state_bytes *shared_copy(struct exchange *e)
 {
 	struct state_bytes *copy = xcalloc(1, sizeof(*copy));
-	FILE *f = open_memstream(&copy->bytes, &copy->n);
+	FILE *f = xopen_memstream(&copy->bytes, &copy->n);
 
-	if (!f)
-		abort(); /* out of memory */
 	fputs(HEAD "\n", f);
 	put_all(f, e, put_document);
 	fputs(CHECKSUMS "\n", f);

@@ -110,10 +110,8 @@ char *tombstones_to_text(const struct tombstones *s)
 {
 	char *text = NULL, address[IP_ADDR_STRLEN];
 	size_t size;
-	FILE *f = open_memstream(&text, &size);
+	FILE *f = xopen_memstream(&text, &size);
 
-	if (!f)
-		abort(); /* out of memory */
 	for (const struct node_tombstone *t = s->list; t < s->list + s->n; t++)
 		fprintf(f, "%016" PRIx64 " %016" PRIx64 " %" PRIu32 " %" PRIu64 " %s\n", t->id,
 			t->incarnation, t->round, t->until, ip_addr_format(&t->address, address));

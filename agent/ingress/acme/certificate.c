@@ -96,7 +96,7 @@ char *certificate_join(const char *key, const char *chain)
 {
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	put_lines(out, key);
 	put_lines(out, chain);

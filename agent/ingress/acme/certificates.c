@@ -176,7 +176,7 @@ bool certificates_follow(
 
 	if (!have)
 		return false;
-	out = open_memstream(&commands, &n);
+	out = xopen_memstream(&commands, &n);
 	map_plan(out, settings->challenges, have, challenges);
 	fclose(out);
 	if (runtime_tell(settings->socket, commands) < 0)

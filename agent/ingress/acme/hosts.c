@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/acme/hosts.h"
 
+#include "agent/base/util.h"
 #include "agent/ingress/haproxy/spares.h"
 
 char *hosts_of_pool(const struct pool *p, const struct slots *tasks)
 {
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 	bool https = false, has_own = pool_has_site_certificates(p);
 
 	for (size_t i = 0; i < p->haproxy->n_frontends; i++) {

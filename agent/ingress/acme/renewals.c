@@ -51,7 +51,7 @@ int64_t renewals_ask(struct facts *f, const char *host)
 	AUTO_FREE char *others = NULL, *text = NULL;
 	uint32_t number = (uint32_t)(wall_us() / 1000000);
 	size_t n;
-	struct search s = {.host = host, .others = open_memstream(&others, &n)};
+	struct search s = {.host = host, .others = xopen_memstream(&others, &n)};
 	int r;
 
 	renewals_each(f, look_at_request, &s);

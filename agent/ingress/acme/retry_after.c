@@ -58,10 +58,8 @@ char *retry_after_format(const struct retry_afters *h, const char *authority)
 {
 	char *text = NULL;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
-	if (!out)
-		abort(); /* out of memory */
 	for (size_t i = 0; i < h->n; i++)
 		fprintf(out, "%s %" PRId64 " %s %s\n", authority, h->list[i].until,
 			h->list[i].scope, h->list[i].reason);

@@ -335,7 +335,7 @@ char *sharing_challenges(const struct sharing *sh, struct ordering own)
 {
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	if (own.host)
 		fprintf(out, "%s %s\n", own.host, own.thumbprint);

@@ -211,7 +211,7 @@ char *crt_list_format(const struct haproxy_settings *settings, const struct pool
 	AUTO_JSON json_object *files = choose_all(p, copies, ordered, now);
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	fprintf(out, "%s !*\n", settings->certificate);
 	json_object_object_foreach(files, name, path)
@@ -235,7 +235,7 @@ char *crt_list_without(const char *list, const char *path)
 	AUTO_FREE char *lines = xstrdup(list), *start = xasprintf("%s ", path);
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	for (char *rest = lines, *line; (line = strsep(&rest, "\n"));)
 		if (*line && !str_starts_with(line, start))

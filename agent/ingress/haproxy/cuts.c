@@ -107,7 +107,7 @@ static char *plan_shutdowns(long pid, char *sessions, const char *plan, size_t *
 {
 	char *commands, *line;
 	size_t n_bytes;
-	FILE *out = open_memstream(&commands, &n_bytes);
+	FILE *out = xopen_memstream(&commands, &n_bytes);
 
 	*ret_n = 0;
 	while ((line = strsep(&sessions, "\n")))

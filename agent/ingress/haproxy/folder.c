@@ -166,7 +166,7 @@ static char *alerts_of(const char *output)
 	AUTO_FREE char *copy = xstrdup(output);
 	char *rest = copy, *line, *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	while ((line = strsep(&rest, "\n"))) {
 		const char *words = strstr(line, " : config : ");

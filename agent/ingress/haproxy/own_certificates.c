@@ -949,7 +949,7 @@ static json_object *add_hosts(const struct pool *p, const struct pool_frontend *
 	json_object *hosts = json_object_new_object();
 	AUTO_FREE char *lines = NULL;
 	size_t n;
-	FILE *out = open_memstream(&lines, &n);
+	FILE *out = xopen_memstream(&lines, &n);
 
 	for (size_t i = 0; i < f->link->n_routes; i++)
 		fprintf(out, "%s\n", str_or(f->link->routes[i].host_eq, ""));

@@ -13,7 +13,7 @@ void site_shares_save(const char *folder, const struct slots *sites)
 	AUTO_FREE char *config = xasprintf("%s/config", folder), *text = NULL;
 	char endpoint[ENDPOINT_STRLEN];
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	fputs("# The option `weight` of the servers of sites.\n", out);
 	for (size_t i = 0; i < sites->n; i++)

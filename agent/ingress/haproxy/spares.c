@@ -593,7 +593,7 @@ char *spares_map(const struct spares_wanted *w, json_object *upgraded)
 	const char **lines = NULL;
 	char *text;
 	size_t n = 0, n_bytes;
-	FILE *out = open_memstream(&text, &n_bytes);
+	FILE *out = xopen_memstream(&text, &n_bytes);
 
 	for (size_t i = 0; i < w->n; i++)
 		for (size_t k = 0; k < w->apps[i].n_routes; k++) {

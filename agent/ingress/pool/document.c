@@ -38,7 +38,7 @@ __attribute__((format(printf, 2, 0))) static char *sentence(
 {
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	print_place(out, at);
 	if (at)
@@ -294,7 +294,7 @@ static bool fail_unknown(struct json_document *d, const struct place *at, const 
 {
 	AUTO_FREE char *known = NULL;
 	size_t n;
-	FILE *out = open_memstream(&known, &n);
+	FILE *out = xopen_memstream(&known, &n);
 
 	for (const struct field *f = shape->fields; f->key; f++)
 		if (f->kind != FIELD_REFUSED)

@@ -122,11 +122,9 @@ static char *some_lines(struct watcher *r)
 {
 	char *text = NULL;
 	size_t n = 0;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 	const struct event *e;
 
-	if (!f)
-		abort(); /* out of memory */
 	for (int i = 0; i < LINES_AT_ONCE && (e = events_get(r->events, r->next)); i++) {
 		AUTO_FREE char *line = event_stream_line(e);
 

@@ -130,10 +130,8 @@ static bool write_some(struct journal *j)
 	char *text = NULL;
 	const struct event *e;
 	size_t n = 0;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort(); /* out of memory */
 	if (j->next < events_first(j->events))
 		j->next = events_first(j->events);
 	for (int i = 0; i < EVENTS_AT_ONCE && (e = events_get(j->events, j->next)); i++) {

@@ -136,10 +136,8 @@ static char *steps_text(const struct ip_addr *agent, const struct node_steps *s,
 	char *text = NULL, buf[IP_ADDR_STRLEN];
 	nsec_t first = node_steps_first(s);
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort(); /* out of memory */
 	fprintf(f, "%s: is down", ip_addr_format(agent, buf));
 	print_step(f, "missed a ping", s->missed, first);
 	print_step(f, "its kernel asked", s->probed, first);

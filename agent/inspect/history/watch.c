@@ -545,7 +545,7 @@ static void tell_more(struct watch *w, nsec_t now)
 	};
 	AUTO_FREE char *detail = NULL;
 	size_t n = 0;
-	FILE *f = open_memstream(&detail, &n);
+	FILE *f = xopen_memstream(&detail, &n);
 
 	n = 0;
 	for (size_t i = 0; f && i < _EVENT_KIND_N; i++)

@@ -47,10 +47,8 @@ static char *write_line(const struct problems *p, json_object *failing, json_obj
 	const char *between = ": ";
 	char *text = NULL;
 	size_t size = 0;
-	FILE *f = open_memstream(&text, &size);
+	FILE *f = xopen_memstream(&text, &size);
 
-	if (!f)
-		abort(); /* out of memory */
 	fputs(problem ? "PROBLEM" : warning ? "WARNING" : "OK", f);
 	join(f, failing, &between);
 	join(f, warnings, &between);

@@ -51,10 +51,8 @@ char *told_to_text(const struct told_list *l)
 {
 	char *text = NULL;
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort(); /* Memory has run out. */
 	for (const struct told *t = l->list; t < l->list + l->n; t++)
 		fprintf(f, "%s %s %d %" PRIu64 " %s\n", t->id, severity_name(t->severity), t->fails,
 			t->since, t->object);

@@ -612,10 +612,8 @@ static char *metrics_text(
 {
 	char *text = NULL;
 	size_t n = 0;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort(); /* out of memory */
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		parts[i](d, (struct figures){.metrics = f});
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++)

@@ -310,9 +310,7 @@ static char *listing_next(void *userdata, bool *ret_end)
 		*ret_end = true;
 		return NULL;
 	}
-	f = open_memstream(&text, &n);
-	if (!f)
-		abort(); /* out of memory */
+	f = xopen_memstream(&text, &n);
 	if (l->part == LISTING_VIPS)
 		write_vips(l, f);
 	else

@@ -349,7 +349,7 @@ static char *places_of(const struct wish *w)
 	struct strset routes;
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	strset_init(&routes, arena);
 	for (size_t i = 0; i < w->n_routes; i++)

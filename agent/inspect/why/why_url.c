@@ -678,7 +678,7 @@ static char *route_text(const struct pool_route *e)
 		{"pathReg", e->path_reg ? pattern_text(e->path_reg) : NULL}};
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	for (size_t i = 0; i < ARRAY_SIZE(conditions); i++)
 		if (conditions[i].value)

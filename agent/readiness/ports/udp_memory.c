@@ -70,10 +70,8 @@ void udp_memory_save(struct udp_memory *m, const struct contained_port *ports, s
 {
 	char *text = NULL;
 	size_t size;
-	FILE *f = open_memstream(&text, &size);
+	FILE *f = xopen_memstream(&text, &size);
 
-	if (!f)
-		abort(); /* out of memory */
 	for (size_t i = 0; i < n; i++) {
 		AUTO_FREE char *key = key_of(&ports[i].open_at);
 

@@ -61,7 +61,7 @@ char *checks_write(const struct json_value *app)
 {
 	AUTO_FREE char *text = NULL;
 	size_t n_bytes, n = 0;
-	FILE *out = open_memstream(&text, &n_bytes);
+	FILE *out = xopen_memstream(&text, &n_bytes);
 	bool any = false;
 
 	JSON_EACH (check, json_member(app, "healthChecks"))

@@ -154,9 +154,7 @@ static void pack(struct memory_sync *r)
 
 	free(r->lent.bytes);
 	r->lent.stamp = r->own->stamp;
-	f = open_memstream(&r->lent.bytes, &r->lent.n);
-	if (!f)
-		abort(); /* out of memory */
+	f = xopen_memstream(&r->lent.bytes, &r->lent.n);
 	memory_put(f, r->own);
 	fclose(f);
 }

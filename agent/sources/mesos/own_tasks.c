@@ -68,7 +68,7 @@ static void save(struct own_tasks *o)
 {
 	char *text = NULL;
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
 	for (size_t i = 0; i < o->n; i++)
 		fprintf(f, "%08" PRIx32 " %s\n", o->list[i].known.id,

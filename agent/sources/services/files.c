@@ -82,11 +82,9 @@ static void read_text(struct reading *r, struct offered_file *file)
 {
 	AUTO_FREE char *complaints = NULL, *remarks = NULL;
 	size_t n_complaints, n_remarks, first = r->to->n;
-	FILE *errors = open_memstream(&complaints, &n_complaints);
+	FILE *errors = xopen_memstream(&complaints, &n_complaints);
 
-	file->remarks = open_memstream(&remarks, &n_remarks);
-	if (!errors || !file->remarks)
-		abort(); /* out of memory */
+	file->remarks = xopen_memstream(&remarks, &n_remarks);
 	(void)offered_read(r->to, file, errors);
 	/* A check whose program cannot run gets only a remark: the service stays offered, and works as soon as the
 	 * program is installed. */

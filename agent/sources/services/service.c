@@ -858,10 +858,8 @@ static char *to_text(const struct offered_list *l, bool own, size_t room)
 {
 	char *text = NULL;
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort();
 	write_address(f, &l->address, false);
 	write_address(f, &l->address6, l->is_address6_spare);
 	if (*l->zone)

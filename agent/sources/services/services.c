@@ -99,10 +99,8 @@ static bool write_changes(struct services *s)
 	bool are_few = hosts_memory_size(m) <= CHANGES_MAX;
 	AUTO_FREE char *text = NULL;
 	size_t n;
-	FILE *f = open_memstream(&text, &n);
+	FILE *f = xopen_memstream(&text, &n);
 
-	if (!f)
-		abort(); /* out of memory */
 	if (are_few)
 		hosts_memory_put(f, m);
 	fclose(f);
@@ -304,9 +302,7 @@ static void tell_problems(struct services *s)
 	FILE *f;
 
 	free(s->problems);
-	f = open_memstream(&s->problems, &n);
-	if (!f)
-		abort(); /* out of memory */
+	f = xopen_memstream(&s->problems, &n);
 	for (size_t i = 0; i < n_checks; i++)
 		if (list[i].problem)
 			fprintf(f, "%u %s %s\n", list[i].port, list[i].name, list[i].problem);

@@ -44,10 +44,8 @@ static char *describe(const struct container_group *g)
 {
 	char *text = NULL, address[IP_ADDR_STRLEN];
 	size_t size;
-	FILE *out = open_memstream(&text, &size);
+	FILE *out = xopen_memstream(&text, &size);
 
-	if (!out)
-		abort();
 	fprintf(out, "process %d on %s", g->pid, g->bridge->name);
 	for (size_t i = 0; i < g->servers.n; i++)
 		if (g->servers.addresses[i].family)

@@ -215,7 +215,7 @@ static void add_route(json_object *map, const struct entrance *e)
 {
 	AUTO_FREE char *name = backend_name(e), *pattern = NULL;
 	size_t n;
-	FILE *out = open_memstream(&pattern, &n);
+	FILE *out = xopen_memstream(&pattern, &n);
 
 	fputs("(?i)^", out);
 	for (const char *c = str_or(e->path, ""); *c; c++)

@@ -20,7 +20,7 @@ static char *all_options(const struct exposure *x, const struct entrance *e)
 	AUTO_FREE char *own = entrance_options_text(&e->options), *text = NULL;
 	bool is_site = e->kind == ENTRANCE_NAME;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	if (!is_site && x->address)
 		fprintf(out, " --address=%s", x->address);
@@ -84,7 +84,7 @@ static void add_site(
 		certificate_say_date(served.expires < time(NULL) ? "expired " : "", served.expires);
 	AUTO_FREE char *hosts = NULL;
 	size_t n;
-	FILE *out = open_memstream(&hosts, &n);
+	FILE *out = xopen_memstream(&hosts, &n);
 
 	FOR_ITEMS (instance, get(pool, "instances")) {
 		json_object *sites = pool_report_read(instance).sites, *own;

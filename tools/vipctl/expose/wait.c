@@ -55,7 +55,7 @@ char *expose_nodes(json_object *pool, const char *key)
 {
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	FOR_ITEMS (instance, get(pool, "instances")) {
 		const char *address = get_text(instance, key, "-");

@@ -82,10 +82,8 @@ static struct offered_list read_services(const struct offer_settings *s, const c
 	struct offered_list l = {.address = s->address};
 	AUTO_FREE char *mistakes = NULL;
 	size_t n;
-	FILE *errors = open_memstream(&mistakes, &n);
+	FILE *errors = xopen_memstream(&mistakes, &n);
 
-	if (!errors)
-		abort(); /* out of memory */
 	(void)offered_read(&l, &file, errors);
 	fclose(errors);
 	return l;

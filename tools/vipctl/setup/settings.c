@@ -89,7 +89,7 @@ static char *edit(const struct settings *s, const char *key, const char *value, 
 	AUTO_FREE const char **keys = xcalloc(n_lines, sizeof(*keys));
 	bool needs_section = !ends_in_our_section(rest);
 	char *text;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	config_free(parse(s, rest, keys));
 	for (size_t i = 1; i < n_lines; i++)
@@ -115,7 +115,7 @@ static char *printed(const struct config *c)
 {
 	char *text;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	config_print(c, out);
 	fclose(out);
@@ -126,7 +126,7 @@ static bool set(struct settings *s, const char *key, const char *value)
 {
 	AUTO_FREE char *error = NULL;
 	size_t n;
-	FILE *out = open_memstream(&error, &n);
+	FILE *out = xopen_memstream(&error, &n);
 	int r = config_set(s->config, key, value, out);
 
 	fclose(out);

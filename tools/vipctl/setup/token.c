@@ -33,7 +33,7 @@ char *token_format(const struct token *t)
 	char key[sodium_base64_ENCODED_LEN(KEY_BYTES, BASE64)];
 	AUTO_FREE char *text = NULL, *sum = NULL;
 	size_t n;
-	FILE *out = open_memstream(&text, &n);
+	FILE *out = xopen_memstream(&text, &n);
 
 	for (size_t i = 0; i < t->keys.n; i++)
 		fprintf(out, "%s%s", i ? "." : HEAD,
