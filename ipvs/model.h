@@ -31,11 +31,7 @@ struct ip_addr {
 /* A few instructions, for walks over all backends. */
 static inline bool ip_addr_equal(const struct ip_addr *a, const struct ip_addr *b)
 {
-	uint64_t x[2], y[2];
-
-	memcpy(x, a->bytes, sizeof(x)); /* gcc 12 calls memcmp() for 17 bytes */
-	memcpy(y, b->bytes, sizeof(y));
-	return a->family == b->family && !((x[0] ^ y[0]) | (x[1] ^ y[1]));
+	return memcmp(a, b, sizeof(*a)) == 0;
 }
 /* Orders by family (IPv4 first), then numerically. Returns <0, 0, >0. */
 static inline int ip_addr_cmp(const struct ip_addr *a, const struct ip_addr *b)

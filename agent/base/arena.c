@@ -16,11 +16,7 @@
 
 #include "agent/base/util.h"
 
-#ifndef __has_feature /* gcc before 14 */
-#define __has_feature(feature) 0
-#endif
-
-#if defined(__SANITIZE_ADDRESS__) || __has_feature(address_sanitizer)
+#if __has_feature(address_sanitizer)
 #include <sanitizer/asan_interface.h>
 /* The gap has at least 32 bytes. It ends at a multiple of 8, because the sanitizer tracks groups of 8 bytes. */
 #define WITH_GAP(n) (((n) + 32 + 7) / 8 * 8)
