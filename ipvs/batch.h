@@ -53,15 +53,15 @@ void batch_done(struct batch *b);
 
 /* Copies a command into the batch, which must not be full; its sequence number and flags
  * are set here. 0 or -ENOMEM. */
-int batch_add(struct batch *b, const struct nlmsghdr *message, size_t tag);
+[[nodiscard]] int batch_add(struct batch *b, const struct nlmsghdr *message, size_t tag);
 bool batch_full(const struct batch *b);
 /* Sends what was added, if anything, and collects the errors. 0, or a negative errno if it
  * is not known what became of each command (-ENOBUFS, -ETIMEDOUT, ...). */
-int batch_flush(struct batch *b, batch_error_fn on_error, void *userdata);
+[[nodiscard]] int batch_flush(struct batch *b, batch_error_fn on_error, void *userdata);
 
 /* Sends what was added as a transaction of netfilter, which the kernel takes whole or not at all, and does not
  * acknowledge. 0, or the first error. */
-int batch_transact(struct batch *b);
+[[nodiscard]] int batch_transact(struct batch *b);
 /* Forgets what was added. */
 void batch_clear(struct batch *b);
 

@@ -38,7 +38,7 @@ int connections_read(connection_fn fn, void *userdata);
  * of zeros matches all; so does a VIP without a family. Returns 0 or a negative errno. */
 int connections_read_tracked(const struct vip_connection *like, connection_fn fn, void *userdata);
 /* Deletes the UDP entries of one family for which `is_stale` returns true. Returns 0 or a negative errno. */
-int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata);
+[[nodiscard]] int connections_forget_udp(uint8_t family, connection_fn is_stale, void *userdata);
 
 /* An entry of IPVS' table whose TCP connection is open or in TIME_WAIT, so that its source port may still be taken. */
 struct port_entry {

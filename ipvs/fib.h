@@ -40,8 +40,8 @@ struct fib_route fib_next_hop(const struct ip_addr *to);
 int fib_each_barrier(uint8_t family, fib_fn fn, void *userdata);
 /* These two use only `network` and `metric` of each route. Adding a barrier that exists, or removing a missing one, is
  * not an error. */
-int fib_add_barriers(const struct fib_route *routes, size_t n);
-int fib_remove_barriers(const struct fib_route *routes, size_t n);
+[[nodiscard]] int fib_add_barriers(const struct fib_route *routes, size_t n);
+[[nodiscard]] int fib_remove_barriers(const struct fib_route *routes, size_t n);
 
 /* A fallback makes a network unreachable while only a default route leads there. It is two rules of policy, just before that of
  * the main table. An `unreachable` route would also hide the routes to wider networks. */
@@ -49,4 +49,4 @@ int fib_each_fallback(uint8_t family, fib_fn fn, void *userdata);
 /* Finds out whether such a fallback would come before a rule for a source address, as one without a priority of its own. */
 int fib_fallback_hides_source_rule(uint8_t family, bool *ret);
 /* Adds or removes a fallback. It is not an error if there is nothing to change. */
-int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_there);
+[[nodiscard]] int fib_set_fallback(const struct ip_addr *network, uint8_t length, bool is_there);

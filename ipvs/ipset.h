@@ -25,12 +25,13 @@ int ipset_socket_open(struct ipset_socket **ret);
 struct ipset_socket *ipset_socket_free(struct ipset_socket *s); /* takes NULL; returns NULL */
 
 /* Creates the sets that do not exist. 0; -EEXIST if one exists with another type; ... */
-int ipset_create(struct ipset_socket *s);
+[[nodiscard]] int ipset_create(struct ipset_socket *s);
 /* Destroys those that exist and are of the right type. 0; -EBUSY: rules refer to one; ... */
-int ipset_destroy(struct ipset_socket *s);
+[[nodiscard]] int ipset_destroy(struct ipset_socket *s);
 /* Applies steps of STEP_CLASS_ENTRY; errors as kernel_apply(). An entry that is there (to
  * be added) or not (to be deleted) is no error. */
-int ipset_apply(struct ipset_socket *s, struct step_report *r, size_t first, size_t n);
+[[nodiscard]] int ipset_apply(
+	struct ipset_socket *s, struct step_report *r, size_t first, size_t n);
 /* Adds the sets' entries to an unsorted state, and sets has_sets. */
 int ipset_read(struct ipset_socket *s, struct kernel_state *state);
 

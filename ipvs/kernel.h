@@ -81,15 +81,15 @@ struct step_error {
  * true state and plans anew before it goes on: the rest of an old plan assumes the part
  * that failed.
  */
-int kernel_apply(struct kernel *k, const struct step *steps, size_t n_steps,
+[[nodiscard]] int kernel_apply(struct kernel *k, const struct step *steps, size_t n_steps,
 	struct step_error *errors, size_t n_errors, size_t *ret_n_errors);
 
 /* After how many seconds of silence IPVS forgets an established TCP connection; the next packet is then
  * answered with RST. One value for all services in the calling thread's network namespace. A new one
  * holds for a connection from its next packet on. 0 or a negative errno, as kernel_open(). */
 int kernel_read_idle_timeout(uint32_t *ret_seconds);
-int kernel_set_idle_timeout(uint32_t seconds);
+[[nodiscard]] int kernel_set_idle_timeout(uint32_t seconds);
 
 /* Removes the link and the sets (which must be unused); for `flush`, after a plan to an
  * empty state was applied. Missing ones are no error. 0 or negative errno. */
-int kernel_remove_frame(struct kernel *k);
+[[nodiscard]] int kernel_remove_frame(struct kernel *k);

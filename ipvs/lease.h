@@ -32,10 +32,11 @@ struct lease_place {
 int lease_find(struct lease_socket *s, const struct ip_addr *address, struct lease_place *ret);
 
 /* Gives the link the address for so many seconds from now; 0 takes it away. 0 or a negative errno. */
-int lease_set(struct lease_socket *s, int link, const struct ip_addr *address, uint32_t seconds);
+[[nodiscard]] int lease_set(
+	struct lease_socket *s, int link, const struct ip_addr *address, uint32_t seconds);
 
 /* Sets the link's arp_announce to 2. Otherwise the kernel's ARP requests name a leased address as their sender, and so announce it. */
-int lease_limit_arp(struct lease_socket *s, int link);
+[[nodiscard]] int lease_limit_arp(struct lease_socket *s, int link);
 
 /* Asks the link's network who has the address (ARP, neighbour solicitation). */
 int lease_ask(struct lease_socket *s, int link, const struct ip_addr *address);

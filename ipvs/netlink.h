@@ -11,7 +11,8 @@ int ipvs_socket_open(size_t batch, struct ipvs_socket **ret);
 struct ipvs_socket *ipvs_socket_free(struct ipvs_socket *s); /* takes NULL; returns NULL */
 
 /* Applies steps of STEP_CLASS_SERVICE_ADD or STEP_CLASS_IPVS; errors as kernel_apply(). */
-int ipvs_socket_apply(struct ipvs_socket *s, struct step_report *r, size_t first, size_t n);
+[[nodiscard]] int ipvs_socket_apply(
+	struct ipvs_socket *s, struct step_report *r, size_t first, size_t n);
 
 /* Adds all services to an unsorted state, with their destinations if asked. */
 int ipvs_socket_read(struct ipvs_socket *s, bool destinations, struct kernel_state *state);
@@ -20,7 +21,7 @@ int ipvs_socket_read_services(struct ipvs_socket *s, const struct service_key *k
 	struct kernel_state *state);
 /* As kernel_read_idle_timeout() and kernel_set_idle_timeout(). */
 int ipvs_socket_read_idle_timeout(struct ipvs_socket *s, uint32_t *ret);
-int ipvs_socket_set_idle_timeout(struct ipvs_socket *s, uint32_t seconds);
+[[nodiscard]] int ipvs_socket_set_idle_timeout(struct ipvs_socket *s, uint32_t seconds);
 /* As kernel_read_traffic(), into an empty table. */
 int ipvs_socket_read_traffic(
 	struct ipvs_socket *s, const struct traffic_table *before, struct traffic_table *table);

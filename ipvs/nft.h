@@ -23,23 +23,25 @@ void nft_hold_look_ups(struct nft *n, uint8_t family, const struct look_ups *loo
 /* The next six functions return 0 or a negative errno. Each works on one family, and skips addresses of the other. */
 
 /* Replaces the tables of one family. */
-int nft_write(struct nft *n, const struct nft_rules *rules, const struct nft_elements *elements,
-	const struct look_ups *look_ups);
+[[nodiscard]] int nft_write(struct nft *n, const struct nft_rules *rules,
+	const struct nft_elements *elements, const struct look_ups *look_ups);
 /* Replaces only the chains of look_ups.h. It makes the table if that is missing, unless there are no zones. */
-int nft_write_look_ups(struct nft *n, uint8_t family, const struct look_ups *look_ups);
+[[nodiscard]] int nft_write_look_ups(
+	struct nft *n, uint8_t family, const struct look_ups *look_ups);
 /* Adds addresses to the tables that nft_write() has made, or deletes some that they have. */
-int nft_change(struct nft *n, uint8_t family, bool add, const struct ip_addr *vips, size_t n_vips);
+[[nodiscard]] int nft_change(
+	struct nft *n, uint8_t family, bool add, const struct ip_addr *vips, size_t n_vips);
 /* Adds backends to the set `backends`, which vipd's table must have. With `replace`, it empties the set first. */
-int nft_add_backends(
+[[nodiscard]] int nft_add_backends(
 	struct nft *n, uint8_t family, bool replace, const struct service_key *list, size_t n_list);
 /* Writes NFT_TABLE_PORTS, which nft_write() leaves alone. */
-int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports);
+[[nodiscard]] int nft_write_ports(struct nft *n, uint8_t family, const struct nft_ports *ports);
 /* Adds the ports in that table to `ports->list`, which is from malloc(). Returns 0 or a negative errno. */
 int nft_read_ports(struct nft *n, uint8_t family, struct nft_ports *ports);
-int nft_remove(struct nft *n, uint8_t family);
+[[nodiscard]] int nft_remove(struct nft *n, uint8_t family);
 
 /* Replaces the tables NFT_TABLE_STOPPED, or removes them if `stopped` is NULL. Returns 0 or a negative errno. */
-int nft_write_stopped(struct nft *n, const struct nft_stopped *stopped);
+[[nodiscard]] int nft_write_stopped(struct nft *n, const struct nft_stopped *stopped);
 
 /* Returns how many first packets from containers to VIPs the host's firewall has dropped since nft_write(); it may count too few. */
 uint64_t nft_count_blocked(struct nft *n, uint8_t family);
@@ -60,7 +62,7 @@ int nft_survey(struct nft *n, uint8_t family, struct nft_survey *ret);
 /* Adds the bridges that vipd's own chain NFT_CHAIN_INTERNAL names. Returns 0 or a negative errno. */
 int nft_read_internal(struct nft *n, struct bridges *found);
 /* Removes the rules that a vipd has made through iptables. That works even if iptables cannot print their table. */
-int nft_sweep(struct nft *n, uint8_t family);
+[[nodiscard]] int nft_sweep(struct nft *n, uint8_t family);
 
 /* What other programs have changed in nftables. `touched` and `unknown` have a bit for each family, as from
  * netconf_bit(). */

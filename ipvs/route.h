@@ -30,22 +30,24 @@ unsigned int route_link_index(const char *name);
 /* *ret: the link exists and is up. 0, or -ENOTUNIQ: it exists and is not a dummy. */
 int route_link_read(struct route_socket *s, bool *ret);
 /* Creates the link or brings it up. 0, -ENOTUNIQ, -EOPNOTSUPP (no dummy driver), ... */
-int route_link_add(struct route_socket *s);
+[[nodiscard]] int route_link_add(struct route_socket *s);
 /* The link's multicast address, ff15::61, as an initializer. */
 #define ROUTE_LINK_ADDRESS6 {AF_INET6, {0xff, 0x15, [15] = 0x61}}
 /* Gives the link a multicast address, or takes it away. Its scope is `site`, so that the kernel does not choose it as the
  * source for other networks. Removing a link's last address of IPv4 removes its routes, too. When the call returns, the kernel
  * has announced a new address to other programs.
  * 1; 0: it was so already; -ENODEV, -ENOTUNIQ, ... */
-int route_link_set_address(struct route_socket *s, const struct ip_addr *address, bool is_there);
+[[nodiscard]] int route_link_set_address(
+	struct route_socket *s, const struct ip_addr *address, bool is_there);
 /* Lets a socket that is tied to the link reach this address of 127.0.0.0/8. The route counts as no VIP's. 0, -EEXIST, ... */
-int route_link_add_loopback(struct route_socket *s, const struct ip_addr *address);
+[[nodiscard]] int route_link_add_loopback(struct route_socket *s, const struct ip_addr *address);
 /* Deletes the link, if it is there, and with it its routes. 0, -ENOTUNIQ, ... */
-int route_link_del(struct route_socket *s);
+[[nodiscard]] int route_link_del(struct route_socket *s);
 
 /* Applies steps of STEP_CLASS_ROUTE; errors as kernel_apply(); -EEXIST if the address has a
  * local route that is not vipd's (it is the host's own, say), which is left alone. */
-int route_apply(struct route_socket *s, struct step_report *r, size_t first, size_t n);
+[[nodiscard]] int route_apply(
+	struct route_socket *s, struct step_report *r, size_t first, size_t n);
 /* Adds the link's local routes to an unsorted state. */
 int route_read(struct route_socket *s, struct kernel_state *state);
 

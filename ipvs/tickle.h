@@ -26,7 +26,7 @@ int tickle_backend(const struct tickle *t, const struct vip_connection *c, uint3
 
 /* Makes IPVS and connection tracking keep a half-closed connection for another minute. Neither end notices. It uses
  * only `client` and `vip` of `c`. Returns 0 or a negative errno. */
-int tickle_keep(const struct tickle *t, const struct vip_connection *c);
+[[nodiscard]] int tickle_keep(const struct tickle *t, const struct vip_connection *c);
 
 /* The size in bytes of the largest tickle: an IPv6 and a TCP header. */
 #define TICKLE_MAX 60

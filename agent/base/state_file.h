@@ -93,7 +93,7 @@ void state_file_set_aside(struct state_file *f);
  * lost. */
 void state_file_set_aside_later(struct state_file *f);
 /* Renames a damaged file that has no struct state_file to BESIDE.damaged-N. Returns 0 or a negative errno. */
-int state_set_aside(const char *path, const char *beside);
+[[nodiscard]] int state_set_aside(const char *path, const char *beside);
 /* Lists as troubles the damaged files that earlier runs have set aside in this folder. state_file_new() does that for
  * its file's folder. */
 void state_find_asides(const char *folder);
@@ -120,7 +120,7 @@ uint64_t state_file_count(const struct state_file *f);
 bool state_file_is_saved(struct state_file *f, char **ret_why);
 /* Blocks until the last content is on the disk, so use it only before the loop runs. Returns false if the write has
  * failed. */
-bool state_file_flush(struct state_file *f);
+[[nodiscard]] bool state_file_flush(struct state_file *f);
 
 /* How long an operator's command waits for the disk, and the message if that is not enough. The command takes effect
  * all the same. */
@@ -136,9 +136,9 @@ void state_wait(sd_event *loop, struct state_file *const files[static STATE_WAIT
 /* Writes `text` to `temporary`, syncs it, and renames it to `path`, with mode 600. It blocks, and is for threads that
  * need a file before they go on. Returns 0 or a negative errno; a failure is neither logged nor listed in
  * state_troubles(). */
-int state_write(const char *path, const char *temporary, const char *text);
+[[nodiscard]] int state_write(const char *path, const char *temporary, const char *text);
 /* Makes a folder that survives a power cut, unless it exists. Blocks. Returns 0 or a negative errno. */
-int state_make_folder(const char *path, unsigned int mode);
+[[nodiscard]] int state_make_folder(const char *path, unsigned int mode);
 
 /* ---- troubles ---- */
 

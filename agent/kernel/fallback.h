@@ -33,4 +33,4 @@ void fallbacks_done(struct fallbacks *f);
  * and `f` may be all zeros. */
 void fallbacks_follow(struct fallbacks *f, const struct node *node, const struct vip_table *table);
 /* Removes all fallbacks from the kernel. Returns 0 or a negative errno. */
-int fallbacks_flush(void);
+[[nodiscard]] int fallbacks_flush(void);

@@ -54,7 +54,7 @@ bool firewall_is_behind(const struct firewall *f);
 /* Checks and repairs the rules, and then calls `checked`. Does nothing during another check. */
 void firewall_check(struct firewall *f);
 /* Removes all rules before it returns, after some 50 ms. 0 or a negative errno (logged). */
-int firewall_remove(void);
+[[nodiscard]] int firewall_remove(void);
 const struct firewall_stats *firewall_stats(const struct firewall *f);
 
 static inline const char *family_name(uint8_t family)

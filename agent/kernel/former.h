@@ -37,7 +37,7 @@ void former_open(struct former *f, const char *state_dir);
 void former_done(struct former *f);
 /* Makes all addresses in the state file unreachable. This runs at boot, before the daemon.
  * Returns 0 or a negative errno. */
-int former_bar_all(const char *state_dir);
+[[nodiscard]] int former_bar_all(const char *state_dir);
 
 /* Adds a barrier for each route that the steps delete. Call it before they are applied, so that
  * no packet slips through. */
@@ -50,4 +50,4 @@ struct ip_addr *former_addresses(const struct former *f, size_t *ret_n);
 /* Removes the barriers that have expired, and those that block real hosts. */
 void former_sweep(struct former *f);
 /* Removes all barriers and the state file. `f` may be all zeros. Returns 0 or a negative errno. */
-int former_flush(struct former *f, const char *state_dir);
+[[nodiscard]] int former_flush(struct former *f, const char *state_dir);

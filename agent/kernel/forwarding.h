@@ -107,7 +107,7 @@ void forwarding_set_servers(void *forwarding, struct service_key *servers, size_
 void forwarding_audit(struct forwarding *f);
 /* Removes everything that vipd has made from the kernel, and programs nothing until the next forwarding_resume() or
  * forwarding_reload(). 0 or a negative errno. */
-int forwarding_flush(struct forwarding *f);
+[[nodiscard]] int forwarding_flush(struct forwarding *f);
 void forwarding_resume(struct forwarding *f);
 /* Removes a VIP with this address. False if that is not possible. */
 bool forwarding_evict(struct forwarding *f, const struct ip_addr *address);
@@ -119,4 +119,4 @@ uint64_t forwarding_version(const struct forwarding *f);
 /* Different on each node, and the same after a restart. */
 uint64_t forwarding_seed(const struct node *n);
 /* The work of a flush. A vipd that does nothing else has no `ruleset`. */
-int flush_kernel(struct reconcile *reconcile, struct ruleset *ruleset);
+[[nodiscard]] int flush_kernel(struct reconcile *reconcile, struct ruleset *ruleset);

@@ -79,15 +79,15 @@ int reconcile_observe(struct reconcile *r, const struct service_key *keys, size_
  * wanted yet. */
 int reconcile_diff(const struct reconcile *r, const struct kernel_state *have, struct plan *ret);
 /* Makes the link and the sets if they are missing, before it returns. 0 or a negative errno. */
-int reconcile_frame(struct reconcile *r);
+[[nodiscard]] int reconcile_frame(struct reconcile *r);
 /* Removes every VIP before it returns, and stops wanting anything until the next
  * reconcile_want(). The link and the sets stay, empty, until reconcile_remove_frame(): rules may
  * name the sets. 0, or the first error. */
-int reconcile_flush(struct reconcile *r);
-int reconcile_remove_frame(struct reconcile *r);
+[[nodiscard]] int reconcile_flush(struct reconcile *r);
+[[nodiscard]] int reconcile_remove_frame(struct reconcile *r);
 /* Removes whatever is vipd's at this address before it returns, wanted or not: the next wanted state must
  * come without it. 1: there was something; 0: nothing; or the first error. */
-int reconcile_evict(struct reconcile *r, const struct ip_addr *address);
+[[nodiscard]] int reconcile_evict(struct reconcile *r, const struct ip_addr *address);
 
 const struct reconcile_stats *reconcile_stats(const struct reconcile *r);
 const struct kernel_state *reconcile_have(const struct reconcile *r);

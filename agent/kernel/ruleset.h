@@ -91,4 +91,4 @@ void ruleset_follow(struct ruleset *r);
 
 /* Removes all rules before it returns; the next check would write them again. `r` is NULL if
  * this process has no ruleset. Returns 0 or a negative errno. */
-int ruleset_remove(struct ruleset *r);
+[[nodiscard]] int ruleset_remove(struct ruleset *r);

@@ -21,7 +21,7 @@ extern const struct sysctl sysctl_reuse;
 
 /* The value in force, or a negative errno. */
 int sysctl_read(const struct sysctl *s);
-int sysctl_write(const struct sysctl *s); /* sets it; 0 or a negative errno */
+[[nodiscard]] int sysctl_write(const struct sysctl *s); /* sets it; 0 or a negative errno */
 /* Whether net.ipv4.vs.conntrack is on. Without it, no NAT applies to what IPVS forwards. */
 bool sysctl_tracks_connections(void);
 /* Returns whether tcp_tw_reuse still has the kernel's default, so that vipd may set it. */
@@ -43,6 +43,6 @@ void sysctls_size_connections(bool is_busy);
 uint32_t idle_timeout_seconds(nsec_t timeout);
 /* Sets after which silence IPVS forgets a TCP connection, in the network namespace of the calling thread. 1; 0: it
  * was right already, or `timeout` is 0; or a negative errno. *ret_before (may be NULL) is the old value in seconds. */
-int idle_timeout_set(nsec_t timeout, uint32_t *ret_before);
+[[nodiscard]] int idle_timeout_set(nsec_t timeout, uint32_t *ret_before);
 /* The same with a log line. */
 void idle_timeout_apply(nsec_t timeout);

@@ -79,7 +79,7 @@ static int on_command(sd_event_source *s, int fd, uint32_t events, void *userdat
 	if (!fgets(line, sizeof(line), stdin))
 		return sd_event_exit(sd_event_source_get_event(s), 0);
 	if (sscanf(line, "set %32s %4095s", key, text) >= 1)
-		facts_set(f->facts, key, (const uint8_t *)text, strlen(text));
+		(void)facts_set(f->facts, key, (const uint8_t *)text, strlen(text));
 	else if (sscanf(line, "fill %32s %zu", key, &n) == 2)
 		fill(f, key, n);
 	else

@@ -275,7 +275,7 @@ static bool reconcile(struct kernel *k, const struct kernel_state *want, uint64_
 	assert_int_equal(kernel_read(k, &have), 0);
 	assert_int_equal(plan_make(&p, have, want, &options), 0);
 	empty = !p.n_steps;
-	kernel_apply(k, p.steps, p.n_steps, errors, N_ERRORS, &n_errors);
+	(void)kernel_apply(k, p.steps, p.n_steps, errors, N_ERRORS, &n_errors);
 	plan_done(&p);
 	kernel_state_free(have);
 	return empty;

@@ -22,7 +22,7 @@ struct facts *facts_new(sd_event *loop, struct cluster *cluster);
 struct facts *facts_free(struct facts *f); /* takes NULL; returns NULL */
 
 /* As exchange_set(). Works before the overlay is on, too. Cheap if nothing is new. */
-int facts_set(struct facts *f, const char *key, const uint8_t *bytes, size_t n);
+[[nodiscard]] int facts_set(struct facts *f, const char *key, const uint8_t *bytes, size_t n);
 /* Says why facts_set() or facts_write() has returned this negative errno. */
 const char *facts_error_text(int r);
 
@@ -58,7 +58,7 @@ void facts_set_keeper(struct facts *f, const struct facts_keeper *keeper);
 /* ---- documents of the whole cluster: their node is DOCUMENT_OF_CLUSTER ---- */
 
 /* Every node can write them; exchange_write() says how. The listeners are told at once. */
-int facts_write(
+[[nodiscard]] int facts_write(
 	struct facts *f, const char *key, uint64_t replaces, const uint8_t *bytes, size_t n);
 /* The version to be replaced next; 0: there is none. */
 uint64_t facts_version(const struct facts *f, const char *key);

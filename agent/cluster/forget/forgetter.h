@@ -38,4 +38,4 @@ const struct tombstones *forgetter_tombstones(const struct forgetter *f);
 
 /* Forgets these nodes at once. Each tombstone covers the node's known incarnation, or that of its latest document if
  * that is later. The caller has made sure that the nodes are gone. Returns 0, or an error of facts_write(). */
-int forgetter_forget(struct forgetter *f, const struct overlay_node *nodes, size_t n);
+[[nodiscard]] int forgetter_forget(struct forgetter *f, const struct overlay_node *nodes, size_t n);

@@ -19,8 +19,8 @@ struct certificate_text {
 
 /* Writes certificates in place of older ones of their hosts, and the map of challenges: "HOST THUMBPRINT", one a line. Waits
  * for the disk. 0 or a negative errno. */
-int certificates_write(const struct haproxy_settings *settings, const struct certificate_text *list,
-	size_t n, const char *challenges);
+[[nodiscard]] int certificates_write(const struct haproxy_settings *settings,
+	const struct certificate_text *list, size_t n, const char *challenges);
 /* Lets HAProxy follow the files. While it `awaits_reload` it loses no certificate, because the successor may come only with that
  * reload. False: it does not answer these challenges yet. */
 bool certificates_follow(

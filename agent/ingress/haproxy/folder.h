@@ -6,17 +6,17 @@
 
 /* Replaces FOLDER/NAME atomically if its content differs from `text`, so that HAProxy never sees half a file. If that
  * fails, as on a full disk, it notes the shortage (shortage.h) and overwrites the file in place. */
-int folder_write(const char *folder, const char *name, const char *text);
+[[nodiscard]] int folder_write(const char *folder, const char *name, const char *text);
 /* Overwrites a file in place. That needs no room on the disk if the text fits the file's blocks, except on file systems
  * that copy on write. */
-int folder_overwrite(const char *path, const char *text);
+[[nodiscard]] int folder_overwrite(const char *path, const char *text);
 /* Writes the pool's map of routes and its lists of certificates. They are outside the configuration's folder, so
  * HAProxy finds them both before and after that folder is exchanged. */
-int folder_write_lists(
+[[nodiscard]] int folder_write_lists(
 	const struct haproxy_settings *settings, const struct pool *pool, const char *map);
 void folder_remove(const char *folder);
 /* Makes FOLDER/hops, which only its owner and the user haproxy can enter. */
-int folder_make_hops(const char *folder);
+[[nodiscard]] int folder_make_hops(const char *folder);
 
 /* The result of folder_check() or folder_check_pool() begins with this text if HAProxy could not be started. */
 #define FOLDER_UNCHECKED "vipd cannot start HAProxy to check the configuration: "

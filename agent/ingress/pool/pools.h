@@ -12,7 +12,8 @@
 
 /* Writes a pool in place of its version `replaces` (0: there is none yet); NULL deletes it. 0; -ESTALE: there is another
  * version; or a negative errno. */
-int pools_write(struct facts *f, const char *name, uint64_t replaces, const char *document);
+[[nodiscard]] int pools_write(
+	struct facts *f, const char *name, uint64_t replaces, const char *document);
 /* The document of a pool and its version; NULL: there is none. Caller frees. */
 char *pools_read(const struct facts *f, const char *name, uint64_t *ret_version);
 /* Calls `each` with every pool. */

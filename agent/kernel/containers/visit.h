@@ -65,10 +65,10 @@ int visit_open(struct visit *v, const char *path);
 int visit_enter(struct visit *v);
 /* Changes it to `want`, or one stage towards it (wanted_stage()). 0 even if some commands failed: see
  * n_failing and problem. */
-int visit_change(struct visit *v, struct wanted *want);
+[[nodiscard]] int visit_change(struct visit *v, struct wanted *want);
 /* Compares it with `want`, which it has reached, and repairs what others have changed. Without `full`, destinations
  * of services that exist are not compared. */
 int visit_audit(struct visit *v, struct wanted *want, bool full);
 /* Removes everything that vipd has made. */
-int visit_remove(struct visit *v);
+[[nodiscard]] int visit_remove(struct visit *v);
 void visit_close(struct visit *v);

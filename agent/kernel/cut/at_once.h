@@ -26,4 +26,4 @@ struct cut_at_once {
 
 /* Applies the plan in up to three parts, and resets the connections of the destinations that it
  * deletes. Returns 0, or the error of `apply`. */
-int cut_at_once(const struct cut_at_once *how, const struct plan *p);
+[[nodiscard]] int cut_at_once(const struct cut_at_once *how, const struct plan *p);

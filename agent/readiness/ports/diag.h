@@ -36,7 +36,7 @@ int diag_ask(int fd, struct diag_query *queries, size_t n);
  * those of IPv6, also if one family fails. 0 or a negative errno. */
 int diag_dump(uint8_t protocol, uint32_t states, uint16_t port, batch_answer_fn fn, void *userdata);
 /* Resets all TCP connections whose end on this host has the address. 0 or a negative errno; it needs CONFIG_INET_DIAG_DESTROY. */
-int diag_reset(const struct ip_addr *address);
+[[nodiscard]] int diag_reset(const struct ip_addr *address);
 /* Of a socket's id. An IPv6 socket can have an IPv4 connection. */
 struct ip_addr diag_address(uint8_t family, const uint32_t words[static 4]);
 /* Whether the kernel finds a socket that certainly exists. Without the module (tcp_diag, udp_diag) it finds none. */

@@ -37,7 +37,7 @@ struct offer_files {
 	struct offer_file {
 		char *path;
 		enum offer_author author;
-	} * list;
+	} *list;
 };
 /* Returns the files that offer the same VIP, protocol and address as `like`. The file at `path`
  * is included whatever it contains. */
@@ -54,5 +54,5 @@ char *offer_unit(void);
 char *offer_file_text(const char *section);
 /* offer_file_write() replaces the file atomically, and creates a missing folder. With `sync`,
  * both functions wait until the change is on the disk. They return 0 or a negative errno. */
-int offer_file_write(const char *path, const char *text, bool sync);
-int offer_file_remove(const char *path, bool sync);
+[[nodiscard]] int offer_file_write(const char *path, const char *text, bool sync);
+[[nodiscard]] int offer_file_remove(const char *path, bool sync);

@@ -27,7 +27,7 @@ bool membership_remembers(const struct membership *m, const char *contacts);
 bool membership_fits(const struct membership *m, const struct token *t);
 /* Writes the key file, after renaming an unusable one. Set `begins` if the key starts a new
  * cluster. */
-bool membership_write_key(const struct membership *m, const struct config *config,
+[[nodiscard]] bool membership_write_key(const struct membership *m, const struct config *config,
 	const struct keys *keys, bool begins);
 
 /* Drains this host, stops vipd, and removes the cluster's VIPs from the kernel. Then it moves

@@ -34,4 +34,4 @@ bool settings_has_item(const char *list, const char *item);
 
 /* Replaces the file, or the target of its symlink, atomically, and keeps its owner and mode. A
  * missing file is created even if no setting has changed. */
-bool settings_write(struct settings *s);
+[[nodiscard]] bool settings_write(struct settings *s);
