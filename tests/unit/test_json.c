@@ -579,7 +579,7 @@ static char *text_of(const struct json_value *v, json_object *o)
 static void check_against_json_c(struct json *j, const char *doc, size_t n)
 {
 	json_object *o = json_tokener_parse(doc);
-	const struct json_value *v;
+	const struct json_value *v = nullptr;
 	char *have, *want;
 
 	if (!o || json_read(j, doc, n, &v) < 0)
