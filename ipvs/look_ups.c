@@ -196,7 +196,7 @@ static void put_zone(struct nft_writer *w, const char *zone, size_t at)
 
 	for (size_t i = 0; i < n_name; i++) {
 		mask[n_before + i] =
-			isalpha((unsigned char)zone[i]) ? (uint8_t) ~('a' - 'A') : UINT8_MAX;
+			isalpha((unsigned char)zone[i]) ? (uint8_t)~('a' - 'A') : UINT8_MAX;
 		value[n_before + i] = (uint8_t)zone[i] & mask[n_before + i];
 	}
 	mask[n - 2] = mask[n - 1] = UINT8_MAX;

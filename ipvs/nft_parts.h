@@ -59,18 +59,9 @@ struct attribute {
 	const void *data;
 	size_t size;
 };
-#define U8(type, value)                                  \
-	{                                                \
-		type, &(uint8_t){value}, sizeof(uint8_t) \
-	}
-#define U16(type, value)                                   \
-	{                                                  \
-		type, &(uint16_t){value}, sizeof(uint16_t) \
-	}
-#define U32(type, value)                                   \
-	{                                                  \
-		type, &(uint32_t){value}, sizeof(uint32_t) \
-	}
+#define U8(type, value) {type, &(uint8_t){value}, sizeof(uint8_t)}
+#define U16(type, value) {type, &(uint16_t){value}, sizeof(uint16_t)}
+#define U32(type, value) {type, &(uint32_t){value}, sizeof(uint32_t)}
 #define EXPRESSION(r, name, ...) \
 	add_expression(r, name, (const struct attribute[]){__VA_ARGS__, {0}})
 

@@ -15,11 +15,16 @@
 static const struct range {
 	uint32_t first, last;
 } dangerous[] = {
-	{0x00, 0x1f}, {0x7f, 0x9f}, {0xad, 0xad}, /* controls; the soft hyphen */
-	{0x61c, 0x61c}, {0x200b, 0x200f},         /* marks of direction, characters without width */
-	{0x2028, 0x202e}, {0x2060, 0x206f}, /* line ends, embedding and override of direction */
-	{0xfeff, 0xfeff}, {0xfff9, 0xfffd}, /* byte order mark, annotations, replacement */
-	{0xe0000, 0xe007f},                 /* tags */
+	{0x00, 0x1f},       /* controls */
+	{0x7f, 0x9f},       /* more controls */
+	{0xad, 0xad},       /* the soft hyphen */
+	{0x61c, 0x61c},     /* a mark of direction */
+	{0x200b, 0x200f},   /* marks of direction, characters without width */
+	{0x2028, 0x202e},   /* line ends, embedding and override of direction */
+	{0x2060, 0x206f},   /* invisible operators, isolation of direction */
+	{0xfeff, 0xfeff},   /* byte order mark */
+	{0xfff9, 0xfffd},   /* annotations, replacement */
+	{0xe0000, 0xe007f}, /* tags */
 };
 
 static bool is_dangerous(uint32_t c)

@@ -38,7 +38,7 @@ struct host_routes {
 	struct host_route {
 		const char *route;
 		const struct vip *vip; /* The VIP whose wish lists the route; see vips_wish(). */
-	} * list;                      /* The routes of one VIP are next to each other. */
+	} *list;                       /* The routes of one VIP are next to each other. */
 };
 /* Finds the routes of a pool that serves these `kinds` of host names (VIPS_OF_*). `table` may be NULL. */
 struct host_routes vips_routes(

@@ -253,7 +253,7 @@ static void send_documents(struct world *w, struct host *h)
 
 static void note_untold(void *userdata, const struct vip *vip, const struct vip_backend *b)
 {
-	bool(*untold)[N_VIPS] = userdata;
+	bool (*untold)[N_VIPS] = userdata;
 
 	untold[b->agent.bytes[3] - 1][b->port - PORT] = true;
 }

@@ -23,13 +23,7 @@
 #include "tests/lib/tables.h"
 
 #define END (option_table + n_option_table)
-#define NODE                        \
-	{                           \
-		AF_INET,            \
-		{                   \
-			10, 0, 0, 5 \
-		}                   \
-	}
+#define NODE {AF_INET, {10, 0, 0, 5}}
 
 /* The paths of the program vipctl and of the documentation. */
 static char *vipctl, *docs;

@@ -226,7 +226,7 @@ static void restart_in_between(struct world *w)
 
 static void test_story(void **state)
 {
-	with_each_load(*(void (**)(struct world *)) * state);
+	with_each_load(*(void (**)(struct world *))*state);
 }
 
 int main(void)

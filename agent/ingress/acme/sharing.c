@@ -377,7 +377,7 @@ static bool is_missing(const struct inventory *inv, const struct site *s)
 static void tell_digests(struct sharing *sh, const char *key,
 	bool (*is_meant)(const struct inventory *inv, const struct site *s))
 {
-	char(*digests)[DUE_LEN] = xcalloc(sh->inventory->n + 1, DUE_LEN);
+	char (*digests)[DUE_LEN] = xcalloc(sh->inventory->n + 1, DUE_LEN);
 	size_t n = 0;
 
 	for (size_t i = 0; i < sh->inventory->n; i++)

@@ -39,7 +39,7 @@ struct name_refs {
 		struct name *name;
 		/* The request is NULL if a service file uses the name. */
 		struct request *request;
-	} * list;
+	} *list;
 };
 
 struct holders {

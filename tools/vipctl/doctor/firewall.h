@@ -17,7 +17,7 @@ struct host_firewall {
 		char name[IF_NAMESIZE];
 		/* network.address is this host's address on the bridge. */
 		struct prefix network;
-	} * bridges;
+	} *bridges;
 	/* These are the outputs of iptables-save and nft, for filter.h. Each is NULL if there is
 	 * no bridge, or if its program has failed. */
 	char *iptables;
