@@ -211,7 +211,7 @@ static void assert_record(struct fixture *f, ns_sect section, int i, const char 
 		text = xasprintf("SOA %s %s %lu %lu", name, name2, ns_get32(at), ns_get32(at + 16));
 		break;
 	default:
-		fail_msg("type %d", ns_rr_type(rr));
+		fail_msg("type %d", (int)ns_rr_type(rr));
 	}
 	{
 		AUTO_FREE char *line =

@@ -157,8 +157,8 @@ static nsec_t wait_for(struct world *w, const struct own_backend *b, enum listen
 
 		while (w->n_changes == n_before) {
 			if (now_ns() - begun > PATIENCE)
-				fail_msg("port %u: %d instead of %d", b->port, state_of(w, b),
-					state);
+				fail_msg("port %u: %d instead of %d", b->port, (int)state_of(w, b),
+					(int)state);
 			sd_event_run(w->loop, NSEC_PER_SEC / NSEC_PER_USEC);
 		}
 	}

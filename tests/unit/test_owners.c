@@ -342,7 +342,7 @@ static void test_rules(void **state)
 
 		if (v != cases[i].verdict)
 			fail_msg("%s for %s, %s: %d", cases[i].what, cases[i].who.framework,
-				cases[i].who.task, v);
+				cases[i].who.task, (int)v);
 	}
 	allow_free(a);
 	for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {

@@ -564,7 +564,7 @@ static void test_names_that_people_know(void **state)
 
 		query_parse(queries[i].text, &q);
 		if (query_best_fit(&q, &w->table) != queries[i].fit)
-			fail_msg("%s: %d", queries[i].text, query_best_fit(&q, &w->table));
+			fail_msg("%s: %d", queries[i].text, (int)query_best_fit(&q, &w->table));
 	}
 }
 

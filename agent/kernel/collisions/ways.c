@@ -327,6 +327,7 @@ static bool count_endpoint(struct way_filter *f, struct service_key k, int more)
  */
 static bool count_backend(struct way_filter *f, const struct vip *vip, size_t i, int more)
 {
+	/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): `i` is below the VIP's number of backends */
 	const struct vip_backend *b = &vip->backends[i];
 	const struct service_key far = {b->address, b->port, vip->key.protocol};
 	const struct service_key near = {b->local_address, b->local_port, vip->key.protocol};

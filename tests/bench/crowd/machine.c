@@ -151,6 +151,9 @@ static void *run_thread(void *userdata)
 	return t->run(t->argument);
 }
 
+/* A sanitizer has this if it is linked in. It must know each thread that is later joined or detached. */
+[[gnu::weak]] typeof(pthread_create) __interceptor_pthread_create;
+
 int pthread_create(pthread_t *ret, const pthread_attr_t *attr, void *(*run)(void *), void *argument)
 {
 	size_t i = n_threads++;
@@ -160,6 +163,8 @@ int pthread_create(pthread_t *ret, const pthread_attr_t *attr, void *(*run)(void
 	threads[i].run = run;
 	threads[i].argument = argument;
 	stirred = true;
+	if (__interceptor_pthread_create)
+		return __interceptor_pthread_create(ret, attr, run_thread, &threads[i]);
 	return REAL(pthread_create)(ret, attr, run_thread, &threads[i]);
 }
 
