@@ -44,6 +44,7 @@ import subprocess
 import sys
 
 import pytest
+from cluster import listening_ports
 from overlay import PORT, VIPCTL, VIPD, wait_until
 
 HERE = pathlib.Path(__file__).parent
@@ -286,6 +287,32 @@ def test_a_master_with_another_clock_wants_credentials(overlay):
         master.wait()
     f = finds(node, "source", "does not answer this node", severity="warning")
     assert f"{node.address}:5050" in f["text"]
+
+
+@pytest.mark.overlay(nodes=1)
+def test_the_fix_stays_with_its_error_while_vipd_asks_again(overlay):
+    """Each poll tries two addresses. The first has an error, and the second takes its time to ask for credentials."""
+    [node] = overlay.nodes
+    slow = MASTER.replace("def do_GET(self):", """is_first = False
+    def do_GET(self):
+        Handler.is_first ^= True
+        if Handler.is_first:
+            return self.send_error(500)
+        time.sleep(0.3)""")
+    master = subprocess.Popen(["nsenter", f"--net=/run/netns/{node.netns}", sys.executable, "-c", slow, ""])
+    try:
+        wait_until(lambda: 5050 in listening_ports(master.pid), "the master listens")
+        node.start(source="mesos", masters=f"http://127.0.0.1:5050,http://{node.address}:5050", poll_interval="200ms")
+        seen = []
+
+        def has_seen_enough():
+            seen.extend(p for p in node.get("/v1/status")["problems"]["list"] if "status 401" in p["text"])
+            return len(seen) >= 30
+        wait_until(has_seen_enough, "the master has refused vipd")
+        assert all("credentials" in p["fix"] for p in seen)
+    finally:
+        master.kill()
+        master.wait()
 
 
 @pytest.mark.overlay(nodes=1)
