@@ -72,6 +72,11 @@ def test_the_compiler_is_fetched_for_a_build_even_if_no_package_is_missing(run, 
     assert len((tmp_path / "compiler.log").read_text().split()) == times
 
 
+def test_debian_12_without_security_updates_goes_on_without_a_linter(run):
+    done = run("bookworm", "deps", "lint", lacks="clang-tidy-22")
+    assert done.returncode == 0 and "apt has no clang-tidy-22" in done.stderr and "flake8" in done.installed
+
+
 def test_the_users_libcurl_stays(run, tmp_path):
     (tmp_path / "installed").write_text("libcurl4-openssl-dev\n")
     done = run("bookworm", "deps", "build")
