@@ -29,9 +29,11 @@ char *f(int keep)
 @pytest.fixture
 def lint(tmp_path):
     """Lints a tree of these files, and returns the failed checks as "LINTER PATH"."""
+    compiler = subprocess.check_output([REPO / "tools/compiler"], text=True).strip()
+
     def run(files, exempt="", options=()):
         commands = [{"directory": str(tmp_path), "file": "a.c",
-                     "command": f"cc -I{REPO} -fzero-init-padding-bits=all -c a.c"}]
+                     "command": f"{compiler} -I{REPO} -fzero-init-padding-bits=all -c a.c"}]
         files = {"tests/lint-exempt.txt": exempt, "build/compile_commands.json": json.dumps(commands), **files}
         for name, text in files.items():
             (tmp_path / name).parent.mkdir(exist_ok=True)
