@@ -28,7 +28,7 @@ def fortify_level(build):
     """With which a source file is compiled; 0: none."""
     commands = json.loads((build / "compile_commands.json").read_text())
     entry = next(c for c in commands if c["file"].endswith("base/arena.c"))
-    subprocess.run(entry["command"] + " -E -dM", shell=True, cwd=build, check=True)
+    subprocess.run(entry["command"].replace(" -c ", " -E -dM "), shell=True, cwd=build, check=True)
     found = re.search(r"#define _FORTIFY_SOURCE (\d)", (build / entry["output"]).read_text())
     return int(found[1]) if found else 0
 
