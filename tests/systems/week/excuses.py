@@ -19,6 +19,11 @@ A Mesos task that fails its check counts as a stopped backend, but keeps its ope
 datagrams for 4 s. A flow stays with it if it is the only one. An absent master, agent or scheduler is no excuse by
 itself. A deployment excuses only the open connections to the old tasks, and the moves of their clients.
 
+Three rare losses of a datagram have no excuse, and fail a week:
+- A host falls silent just as another node's vipd stops, and is noticed only after more than a second.
+- The guest is so busy that a datagram waits for over half a second, and its backend's host then pauses.
+- The nodes poll the master, and one of a VIP's old tasks ends before the next poll.
+
 A record has "client", "kind", "service", "began" and "ended".
 It has "error" if it failed, and "backend", "backend_port", "answered_as", "role" and "peer" as far as they are known.
 The kind "datagram" is the only one of a new socket, and "flow" is one of a socket that stays. If that is lost,
