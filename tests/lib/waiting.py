@@ -53,8 +53,9 @@ class Sockets(contextlib.ExitStack):
         with postmortem.noting(node.netns, s, host, port):
             s.connect((host, port))
         while True:
-            [listener], _, _ = select.select(listeners, [], [], PATIENCE)
-            server, peer = listener.accept()
+            ready, _, _ = select.select(listeners, [], [], PATIENCE)
+            assert ready, f"the connection to {host} port {port} has reached none of the listeners"
+            server, peer = ready[0].accept()
             self.enter_context(server)
             if peer[1] >= 1024:  # else it is a handshake that vipd, on a slow machine, has not reset in time
                 break
