@@ -3,8 +3,10 @@
 policy but no key here, so its packets must not leave at all."""
 import concurrent.futures
 import contextlib
+import os
 import signal
 import socket
+import struct
 
 import pytest
 from cluster import PATIENCE, endpoint, ip, wait_until
@@ -249,3 +251,62 @@ def test_no_connection_begins_unencrypted(world, by):
     wait_until(lambda: "SYN-RECV" in world.far.run("ss -Htan").stdout, "the first packet arrives")
     assert not world.clear_packets()
     world.node.vipd.send(signal.SIGCONT)
+
+
+@pytest.mark.parametrize("by", ["nftables", "iptables"])
+def test_a_direct_packet_to_a_backend_keeps_its_users_route(world, by):
+    node, user = world.node, 1234
+    ip(["xfrm policy add dst 192.0.2.1 dir out tmpl proto esp", "link add tunnel up type veth peer name beyond",
+        "link set beyond up", "route add default dev tunnel table 100", "route add ::/0 dev tunnel table 100",
+        *(f"neighbour add {a} lladdr 02:00:00:00:00:01 dev tunnel" for a in (world.far.address, world.far.address6))],
+       node.netns)
+    node.run(f"for v in 4 6; do ip -$v rule add uidrange {user}-{user} lookup 100; done")
+    tunnel = world.socket(node, socket.AF_PACKET, socket.SOCK_RAW)
+    tunnel.bind(("tunnel", ETH_P_ALL))
+    world.offer()
+    world.start(by)
+    world.wait_offered()
+    assert world.has_rules()
+    for family, own, far in ((socket.AF_INET, node.address, world.far.address),
+                             (socket.AF_INET6, node.address6, world.far.address6)):
+        s = world.socket(node, family, socket.SOCK_DGRAM)
+        os.fchown(s.fileno(), user, -1)
+        s.bind((own, 0))
+        s.sendto(SECRET, (far, PORT))
+        assert count_secrets(world.tap) == 0
+        wait_until(lambda: count_secrets(tunnel), "the datagram takes the tunnel")
+
+
+@pytest.mark.parametrize("flushed", [False, True])
+def test_a_segment_that_tracking_calls_invalid_is_encrypted_too(world, flushed):
+    world.encrypt_all("transport")
+    listener = world.offer_tcp()
+    with box_on(world.node, "") as box:
+        # Nothing masquerades an invalid segment, so it keeps the container's address.
+        ends = f"src {world.node.address} dst {world.far.address}"
+        for host, way in (world.node, "out"), (world.far, "in"):
+            ip([f"xfrm state add {ends} proto esp spi 300 mode tunnel enc aes {'k' * 16} auth sha256 {'a' * 32}",
+                f"xfrm policy add src {BOX} dst {world.far.address} dir {way} tmpl {ends} proto esp mode tunnel"],
+               host.netns)
+        ip([f"route add {BOX} via {world.node.address}"], world.far.netns)
+        arrived = world.socket(world.far, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP)
+        world.start()
+        wait_until(lambda: len(world.node.services()) == 2 and world.node.status()["kernel"]["in_sync"], "VIPs work")
+        ports = {}
+        for host in world.node, box:
+            client = world.socket(host, socket.AF_INET, socket.SOCK_STREAM)
+            client.settimeout(PATIENCE)
+            client.connect((VIP, 80))
+            world.enter_context(listener.accept()[0])
+            ports[host] = client.getsockname()[1]
+        if flushed:
+            world.node.vipd.send(signal.SIGSTOP)
+            world.callback(world.node.vipd.send, signal.SIGCONT)
+            world.node.run("nft flush ruleset")
+        for host, port in ports.items():
+            world.clear_packets()
+            # No valid segment has all flags.
+            segment = struct.pack("!HHIIBBHHH", port, 80, 0, 0, 5 << 4, 0x3f, 0, 0, 0) + SECRET
+            world.socket(host, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP).sendto(segment, (VIP, 0))
+            assert not world.clear_packets()
+            wait_until(lambda: count_secrets(arrived), f"the segment of {host.name} arrives")
