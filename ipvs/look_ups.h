@@ -41,7 +41,7 @@ struct nft_writer;
 
 /* This table has a copy of the chains, which belongs to vipd's socket like NFT_TABLE_HELD. Without it, look-ups would
  * leave the host from `nft flush ruleset` until the repair. */
-#define NFT_TABLE_HELD_NAMES "vipd-held-names"
+#define NFT_TABLE_HELD_NAMES "vipd-held-names "
 
 #define LOOK_UPS_QUEUE 61420
 /* The packet mark of vipd's answers, which must not be tracked, and that of a query which is not to be caught. */

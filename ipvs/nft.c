@@ -338,11 +338,12 @@ uint64_t nft_count_blocked(struct nft *n, uint8_t family)
 
 /* --- other tables ---------------------------------------------------------- */
 
+/* For a moment, the load of a saved ruleset makes twins of the held tables, whose names lack the space. */
 static bool is_own_table(const char *name)
 {
-	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_HELD) == 0 ||
-	       strcmp(name, NFT_TABLE_PORTS) == 0 || strcmp(name, NFT_TABLE_STOPPED) == 0 ||
-	       strcmp(name, NFT_TABLE_HELD_NAMES) == 0;
+	return strcmp(name, NFT_TABLE) == 0 || strcmp(name, NFT_TABLE_PORTS) == 0 ||
+	       strcmp(name, NFT_TABLE_STOPPED) == 0 ||
+	       strncmp(name, NFT_TABLE_HELD, strlen(NFT_TABLE_HELD) - 1) == 0;
 }
 
 struct survey {

@@ -19,6 +19,7 @@ from nat_paths import RULES
 from paper import Backend, Paper
 from programs import Docker, Nomad, Podman, job
 from releases import LAST_VIPD
+from stock import own_tables
 from tagged import running
 
 TASK_ZONES = [f"{a}.thisdcos.{b}" for a in ("l4lb", "dclb") for b in ("directory", "global")]
@@ -68,6 +69,24 @@ def test_a_flush_of_the_firewall_leaks_nothing(world, ipv6):
     node.kill_vipd()
     assert ask(node, SERVER, NAME, SILENCE) == ask(box, SERVER6, NAME, SILENCE) == "nobody"
     assert not world.leaks()
+
+
+@pytest.mark.parametrize("has_containers", [False, True])
+def test_a_ruleset_that_was_saved_beside_vipd_loads_again(world, has_containers):
+    node = world.node
+    places = [node, world.box(RULES)] if has_containers else [node]
+    world.start()
+    node.run("nft add table inet mine")
+    saved = node.run("nft list ruleset").stdout
+    tables = sorted(node.run("nft list tables").stdout.splitlines())
+    assert ("masquerade" in own_tables(node)["ip vipd"]) == has_containers
+    node.run("nft -f -", input="flush ruleset\n" + saved.replace("inet mine", "inet edited"))
+    assert sorted(node.run("nft list tables").stdout.replace("inet edited", "inet mine").splitlines()) == tables
+    assert "inet edited" in node.run("nft list tables").stdout
+    for place in places:
+        sees_both_kinds(place, SERVER, SERVER6)
+    assert not world.leaks()
+    assert has_containers or "type nat" not in node.run("nft list ruleset").stdout
 
 
 @pytest.mark.parametrize("rules", ["", RULES], ids=["routed", "masqueraded"])

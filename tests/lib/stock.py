@@ -14,7 +14,7 @@ REQUEST = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 def own_tables(node):
     """{"ip vipd": its text} of vipd's tables in nftables."""
     text = node.run("nft --stateless list ruleset", check=False).stdout
-    return {m[1]: m[0] for m in re.finditer(r"^table (\S+ vipd\S*) \{.*?^\}", text, re.M | re.S)}
+    return {m[1]: m[0] for m in re.finditer(r"^table (\S+ vipd\S*) +\{.*?^\}", text, re.M | re.S)}
 
 
 def with_ipset_protocol(newest):
