@@ -59,7 +59,7 @@ bool balancer_holds_address(const struct balancer *b)
 
 bool balancer_hands_over(const struct balancer *b)
 {
-	for (const struct instance *i = b->instances; i && i < b->instances + b->n; i++)
+	for (const struct pool_instance *i = b->instances; i && i < b->instances + b->n; i++)
 		if (i->text && !i->address.family &&
 			(i->leave_at || i->relieved || (b->job && b->needs_another_job)))
 			return pulse_state(b->pulse) < PROXY_HANGS;
@@ -257,7 +257,7 @@ static void load_instances(struct balancer *b)
 		struct pool *p = text ? pool_parse(text, strlen(text), &error) : NULL;
 
 		if (p) {
-			struct instance *i = balancer_add(b, p->name);
+			struct pool_instance *i = balancer_add(b, p->name);
 
 			i->text = xstrdup(pool_to_json(p));
 			i->address = p->address;

@@ -28,7 +28,7 @@ struct round {
 	struct slots *tasks;
 };
 
-static struct instance *find(const struct balancer *b, const char *name)
+static struct pool_instance *find(const struct balancer *b, const char *name)
 {
 	for (size_t i = 0; i < b->n; i++)
 		if (strcmp(b->instances[i].name, name) == 0)
@@ -36,7 +36,7 @@ static struct instance *find(const struct balancer *b, const char *name)
 	return NULL;
 }
 
-static uint64_t tried_version_of(const struct instance *i)
+static uint64_t tried_version_of(const struct pool_instance *i)
 {
 	if (!i)
 		return 0;
@@ -45,7 +45,7 @@ static uint64_t tried_version_of(const struct instance *i)
 
 /* Describes this node as a candidate for running the pool `p`. `i` is NULL if this node does not have the pool. */
 static struct candidate describe_self(
-	const struct balancer *b, const struct instance *i, const struct pool *p)
+	const struct balancer *b, const struct pool_instance *i, const struct pool *p)
 {
 	return (struct candidate){.node = cluster_id(b->cluster),
 		.serving = i ? instance_serving(i, pulse_state(b->pulse)) : SERVING_NOT,
@@ -65,7 +65,7 @@ static struct candidate describe_self(
  * It does if it could otherwise keep the address from that node. It does not if it merely asks for the address: then
  * a last host takes it, even to show an error page. So if two such nodes have no server, the address moves once in
  * vain. */
-static bool presumes_rival(const struct balancer *b, const struct instance *i)
+static bool presumes_rival(const struct balancer *b, const struct pool_instance *i)
 {
 	if (*b->config->address_command)
 		return true;
@@ -75,7 +75,7 @@ static bool presumes_rival(const struct balancer *b, const struct instance *i)
 }
 
 static struct isolation isolation_of(
-	const struct round *round, const struct instance *i, const struct pool *p)
+	const struct round *round, const struct pool_instance *i, const struct pool *p)
 {
 	const struct balancer *b = round->balancer;
 	struct isolation own = {0};
@@ -91,7 +91,7 @@ static struct isolation isolation_of(
 }
 
 static void log_hindrance(
-	const struct balancer *b, const struct instance *i, const struct holder_memory *before)
+	const struct balancer *b, const struct pool_instance *i, const struct holder_memory *before)
 {
 	AUTO_FREE char *why = NULL;
 
@@ -103,7 +103,8 @@ static void log_hindrance(
 			why);
 }
 
-static struct placement decide(const struct round *round, struct instance *i, const struct pool *p)
+static struct placement decide(
+	const struct round *round, struct pool_instance *i, const struct pool *p)
 {
 	const struct balancer *b = round->balancer;
 	const struct candidates_input in = {cluster_liveness(b->cluster), &round->reports,
@@ -133,8 +134,8 @@ static struct placement decide(const struct round *round, struct instance *i, co
 	return place;
 }
 
-static void want_address(const struct round *round, const struct instance *i, const struct pool *p,
-	const struct placement *place)
+static void want_address(const struct round *round, const struct pool_instance *i,
+	const struct pool *p, const struct placement *place)
 {
 	struct balancer *b = round->balancer;
 	const struct liveness *nodes = cluster_liveness(b->cluster);
@@ -155,7 +156,7 @@ static void want_address(const struct round *round, const struct instance *i, co
 		addresses_want(b->addresses, &p->address6, &rivals);
 }
 
-static void take_document(struct instance *i, const struct pool *p, uint64_t version)
+static void take_document(struct pool_instance *i, const struct pool *p, uint64_t version)
 {
 	const char *text = pool_to_json(p);
 
@@ -179,7 +180,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 {
 	const struct round *round = userdata;
 	struct balancer *b = round->balancer;
-	struct instance *i = find(b, p->name);
+	struct pool_instance *i = find(b, p->name);
 	struct placement place;
 	nsec_t tasks_due;
 
@@ -223,7 +224,7 @@ static void take_pool(void *userdata, const struct pool *p, uint64_t version)
 /* Returns when to remove a pool that this node should no longer run. A running pool serves until external load
  * balancers have noticed. A pool that failed to start is remembered for a while, so that it is not tried again and
  * again. */
-static nsec_t schedule_removal(struct instance *i, nsec_t now)
+static nsec_t schedule_removal(struct pool_instance *i, nsec_t now)
 {
 	instance_set(&i->next, NULL);
 	if (!i->text)
@@ -238,7 +239,7 @@ static void remove_unwanted(struct balancer *b, nsec_t now)
 	size_t n = 0;
 
 	for (size_t k = 0; k < b->n; k++) {
-		struct instance *i = &b->instances[k];
+		struct pool_instance *i = &b->instances[k];
 		bool stays = i->wanted || (i->text && !balancer_can_judge(b));
 		nsec_t end = stays ? UINT64_MAX : schedule_removal(i, now);
 

@@ -14,10 +14,10 @@ void balancer_arm(struct balancer *b, nsec_t when)
 	sd_event_source_set_enabled(b->timer, SD_EVENT_ONESHOT);
 }
 
-struct instance *balancer_add(struct balancer *b, const char *name)
+struct pool_instance *balancer_add(struct balancer *b, const char *name)
 {
 	b->instances = xrealloc(b->instances, b->n + 1, sizeof(*b->instances));
-	b->instances[b->n] = (struct instance){.name = xstrdup(name)};
+	b->instances[b->n] = (struct pool_instance){.name = xstrdup(name)};
 	return &b->instances[b->n++];
 }
 
@@ -62,7 +62,7 @@ bool balancer_is_ready(const struct balancer *b)
 	return balancer_can_judge(b) && pulse_state(b->pulse) != PROXY_LATE;
 }
 
-uint64_t balancer_clients_since(const struct balancer *b, const struct instance *i)
+uint64_t balancer_clients_since(const struct balancer *b, const struct pool_instance *i)
 {
 	uint64_t first = addresses_clients_since(b->addresses, &i->address);
 	uint64_t second = addresses_clients_since(b->addresses, &i->address6);
@@ -70,7 +70,7 @@ uint64_t balancer_clients_since(const struct balancer *b, const struct instance 
 	return !first || (second && second < first) ? second : first;
 }
 
-char *balancer_hindrance(const struct balancer *b, const struct instance *i)
+char *balancer_hindrance(const struct balancer *b, const struct pool_instance *i)
 {
 	enum uplink_state uplink = uplinks_state(b->uplinks, &i->address);
 	const char *interface = uplinks_name(b->uplinks, &i->address);

@@ -50,7 +50,7 @@ struct balancer {
 	 * complete. */
 	struct pool_leftovers *leftovers;
 	size_t n;
-	struct instance *instances;
+	struct pool_instance *instances;
 	/* This node's last report to the other nodes. Its `json` is NULL before the first report. */
 	struct node_report report;
 	nsec_t started;
@@ -87,7 +87,7 @@ struct balancer {
 /* Sets the timer, so that all pools are placed again at `when` or earlier. */
 void balancer_arm(struct balancer *b, nsec_t when);
 /* Adds an instance for the pool with this name. */
-struct instance *balancer_add(struct balancer *b, const char *name);
+struct pool_instance *balancer_add(struct balancer *b, const char *name);
 
 const char *balancer_role(const struct config *c);
 struct stranded_input balancer_stranded_input(const struct balancer *b);
@@ -100,7 +100,7 @@ bool balancer_is_drained(const struct balancer *b);
 /* Returns whether this node is ready to take an address over: balancer_can_judge() holds, and HAProxy's answer is not
  * late. */
 bool balancer_is_ready(const struct balancer *b);
-uint64_t balancer_clients_since(const struct balancer *b, const struct instance *i);
+uint64_t balancer_clients_since(const struct balancer *b, const struct pool_instance *i);
 /* Returns a message that says why visitors should not come to this node, and how to fix that; NULL if they may come.
  * Caller frees. */
-char *balancer_hindrance(const struct balancer *b, const struct instance *i);
+char *balancer_hindrance(const struct balancer *b, const struct pool_instance *i);

@@ -29,7 +29,7 @@ static bool is_mine(const struct balancer *b, const char *service)
 
 /* Adds the backends of each VIP that the pool names to `to`. `i->vips` has a line "GROUP VIP" for each, where GROUP
  * names a group of servers. */
-static void add_vips(const struct balancer *b, const struct instance *i,
+static void add_vips(const struct balancer *b, const struct pool_instance *i,
 	const struct tasks_input *in, struct slots *to)
 {
 	AUTO_FREE char *lines = xstrdup(str_or(i->vips, ""));
@@ -47,7 +47,7 @@ static void add_vips(const struct balancer *b, const struct instance *i,
 /* Adds a group of servers with its routes to `to` for each VIP that the pool publishes under a host name. A host name
  * that a service's configuration file asks for is taken away from the applications already in `to`. Returns whether
  * there is such a VIP. */
-static bool add_hosts(const struct instance *i, const struct tasks_input *in,
+static bool add_hosts(const struct pool_instance *i, const struct tasks_input *in,
 	const struct vip_table *table, struct slots *to)
 {
 	CLEANUP(vips_routes_done)
@@ -161,7 +161,7 @@ static bool selects_tasks_at(const struct pool_backend *b, size_t service)
  * enough, because they all come with the same table. In a pool that starts, applications with labels count as such
  * services. A pool that runs answers 404 for their names with either version. */
 static bool lacks_new_services(
-	const struct vip_table *table, const struct instance *i, const struct pool *p)
+	const struct vip_table *table, const struct pool_instance *i, const struct pool *p)
 {
 	AUTO_FREE char *error = NULL;
 	struct pool *old = i->text ? pool_parse(i->text, strlen(i->text), &error) : NULL;
@@ -198,7 +198,7 @@ static bool has_other_servers(const struct pool *p)
 }
 
 nsec_t balancer_awaits_tasks_until(
-	const struct balancer *b, const struct instance *i, const struct pool *p)
+	const struct balancer *b, const struct pool_instance *i, const struct pool *p)
 {
 	/* The first time spares a failover the wait. The second keeps changes of other pools from prolonging it. */
 	nsec_t until = MIN(b->pools_changed_at, i->awaits_tasks_since ?: UINT64_MAX) + TASKS_WAIT;

@@ -11,4 +11,4 @@ bool balancer_is_affected(const struct balancer *b, const struct table_change *c
 /* Returns until when `p`, the latest version of the pool `i`, should wait for tasks of Mesos that the table may still
  * lack. Without them HAProxy would answer 503. The time is in the past if there is nothing to wait for. */
 nsec_t balancer_awaits_tasks_until(
-	const struct balancer *b, const struct instance *i, const struct pool *p);
+	const struct balancer *b, const struct pool_instance *i, const struct pool *p);

@@ -9,7 +9,7 @@
  * the node for a moment. A newer version is tried at once. */
 #define REFUSAL_BACKOFF (600 * NSEC_PER_SEC)
 
-void instance_done(struct instance *i)
+void instance_done(struct pool_instance *i)
 {
 	free(i->name);
 	free(i->text);
@@ -54,7 +54,7 @@ static char *list_logins(const struct pool *p)
 	return text;
 }
 
-void instance_take_vips(struct instance *i, const struct pool *p)
+void instance_take_vips(struct pool_instance *i, const struct pool *p)
 {
 	instance_set(&i->vips, vips_of_pool(p));
 	i->publishes = vips_are_published_by(p);
@@ -64,16 +64,16 @@ void instance_take_vips(struct instance *i, const struct pool *p)
 	instance_set(&i->logins, list_logins(p));
 }
 
-bool instance_has_login(const struct instance *i, const char *backend)
+bool instance_has_login(const struct pool_instance *i, const char *backend)
 {
 	AUTO_FREE char *line = xasprintf("\n%s\n", backend);
 
 	return i->logins && strstr(i->logins, line);
 }
 
-struct instance instance_copy(const struct instance *i)
+struct pool_instance instance_copy(const struct pool_instance *i)
 {
-	return (struct instance){.name = xstrdup(i->name),
+	return (struct pool_instance){.name = xstrdup(i->name),
 		.text = copy_of(i->text),
 		.next = copy_of(i->next),
 		.vips = copy_of(i->vips),
@@ -108,7 +108,7 @@ bool instance_serves_at(const struct served_at *served, const struct ip_addr *ad
 	       !served->lacks_primary_port;
 }
 
-static const char *error_of(const struct instance *i, enum proxy_state proxy)
+static const char *error_of(const struct pool_instance *i, enum proxy_state proxy)
 {
 	if (proxy == PROXY_HANGS)
 		return INSTANCE_HANGS;
@@ -120,7 +120,7 @@ static const char *error_of(const struct instance *i, enum proxy_state proxy)
 /* Returns how well this node serves the pool. If another program has a port that the pool's next version needs, that
  * counts only once this version has been tried and has failed. A taken port that should lead to a database's primary
  * counts until a try shows that the port is free or not needed. */
-enum serving instance_serving(const struct instance *i, enum proxy_state proxy)
+enum serving instance_serving(const struct pool_instance *i, enum proxy_state proxy)
 {
 	return pool_rules_serving((struct own_pool){.proxy = proxy,
 		.has_address = i->address.family,
@@ -132,7 +132,7 @@ enum serving instance_serving(const struct instance *i, enum proxy_state proxy)
 		.lacks_primary_port = i->served.lacks_primary_port});
 }
 
-struct pool_report instance_report(const struct instance *i, enum proxy_state proxy)
+struct pool_report instance_report(const struct pool_instance *i, enum proxy_state proxy)
 {
 	struct pool_report p = {.serving = instance_serving(i, proxy),
 		.has_next = i->next != NULL,

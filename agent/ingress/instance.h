@@ -17,7 +17,7 @@ struct served_at {
 	bool lacks_port, lacks_primary_port;
 };
 
-struct instance {
+struct pool_instance {
 	char *name;
 	char *text; /* The pool's document that is in force; NULL if none is yet. */
 	char *next; /* The document that a job is to try next; NULL if there is none. */
@@ -78,18 +78,18 @@ struct instance {
 	"restart vipd-ingress"
 #define INSTANCE_OFFLINE "it cannot serve visitors at the pool's address"
 
-void instance_done(struct instance *i);
+void instance_done(struct pool_instance *i);
 /* Sets `vips`, `publishes`, `routers` and `logins` from `p`, the pool's latest document. */
-void instance_take_vips(struct instance *i, const struct pool *p);
-bool instance_has_login(const struct instance *i, const char *backend);
+void instance_take_vips(struct pool_instance *i, const struct pool *p);
+bool instance_has_login(const struct pool_instance *i, const char *backend);
 /* Copies the fields that a job needs. The job finds out the others anew. */
-struct instance instance_copy(const struct instance *i);
+struct pool_instance instance_copy(const struct pool_instance *i);
 /* Returns whether this node may take `address`: HAProxy serves the pool there, and lacks no port of a primary. */
 bool instance_serves_at(const struct served_at *served, const struct ip_addr *address);
-enum serving instance_serving(const struct instance *i, enum proxy_state proxy);
+enum serving instance_serving(const struct pool_instance *i, enum proxy_state proxy);
 /* Returns the pool's part of this node's report (pool/report.h). The caller adds the fields about the pool's address
  * and about ordered certificates. The result points into `i`. */
-struct pool_report instance_report(const struct instance *i, enum proxy_state proxy);
+struct pool_report instance_report(const struct pool_instance *i, enum proxy_state proxy);
 
 /* Frees a text of an instance, and puts another one in its place. */
 static inline void instance_set(char **text, char *fresh)

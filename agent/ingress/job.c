@@ -82,14 +82,14 @@ static char *check_port_conflict(const struct pool *p, const struct pool *other)
 /* Returns why `p`, the new version of the pool `own`, cannot run here, or NULL. Its ports must not clash with `others`,
  * the job's earlier pools as they will run, nor with the running versions of the later pools. With `careful`, HAProxy
  * checks the pool, too. The caller frees the result. */
-static char *check_next(const struct job *j, const struct instance *own, const struct pool *p,
+static char *check_next(const struct job *j, const struct pool_instance *own, const struct pool *p,
 	struct pool *const *others, size_t n_others, bool careful)
 {
 	char *error = named_files_check(&j->settings, p);
 
 	for (size_t i = 0; i < n_others && !error; i++)
 		error = check_port_conflict(p, others[i]);
-	for (const struct instance *i = own + 1; i < j->instances + j->n && !error; i++) {
+	for (const struct pool_instance *i = own + 1; i < j->instances + j->n && !error; i++) {
 		struct pool *other = i->text ? parse(&j->settings, i->text, true) : NULL;
 
 		error = other ? check_port_conflict(p, other) : NULL;
@@ -116,7 +116,7 @@ static char *check_in_force(const struct job *j, const struct pool *p)
 
 /* Drops a pool with which HAProxy cannot or must not start any more. The pool then looks as if it had never started
  * here, so that another node runs it. Takes ownership of `error`. */
-static void give_up(struct instance *i, char *error)
+static void give_up(struct pool_instance *i, char *error)
 {
 	if (!i->next) {
 		i->next = STEAL(i->text);
@@ -129,7 +129,7 @@ static void give_up(struct instance *i, char *error)
 
 /* Returns the version of a pool that HAProxy should run: the new one if it passes the checks, else the one in force.
  * Returns NULL if neither can run. The caller frees the result. */
-static struct pool *prepare(struct job *j, struct instance *i, struct pool *const *others,
+static struct pool *prepare(struct job *j, struct pool_instance *i, struct pool *const *others,
 	size_t n_others, bool careful)
 {
 	bool tries_next = i->next && !i->refusal && !i->held_back;
@@ -181,7 +181,7 @@ static bool is_proven(const struct job *j)
 static void apply(struct job *j, bool careful)
 {
 	AUTO_FREE struct pool **pools = xcalloc(j->n, sizeof(struct pool *));
-	AUTO_FREE struct instance **served = xcalloc(j->n, sizeof(*served));
+	AUTO_FREE struct pool_instance **served = xcalloc(j->n, sizeof(*served));
 	AUTO_FREE bool *leaving = xcalloc(j->n, sizeof(bool));
 	struct haproxy_wish wish = {.tasks = j->tasks,
 		.leaving = leaving,
@@ -215,12 +215,12 @@ static void apply(struct job *j, bool careful)
 }
 
 /* Returns whether the pool's new version was in the last configuration that HAProxy got. */
-static bool is_tried(const struct instance *i)
+static bool is_tried(const struct pool_instance *i)
 {
 	return i->next && !i->error && !i->held_back;
 }
 
-static void blame(struct job *j, struct instance *i)
+static void blame(struct job *j, struct pool_instance *i)
 {
 	if (!is_tried(i))
 		give_up(i, xstrdup(j->report.error));
@@ -229,9 +229,9 @@ static void blame(struct job *j, struct instance *i)
 }
 
 /* Returns the pool whose configuration file HAProxy's error message cites, or NULL. */
-static struct instance *find_named(const struct job *j)
+static struct pool_instance *find_named(const struct job *j)
 {
-	for (struct instance *i = j->instances; i < j->instances + j->n; i++)
+	for (struct pool_instance *i = j->instances; i < j->instances + j->n; i++)
 		if ((i->text || is_tried(i)) && naming_error_cites_pool(j->report.error, i->name))
 			return i;
 	return NULL;
@@ -242,10 +242,10 @@ static struct instance *find_named(const struct job *j)
  * error cites is given up. Returns false if nothing is left to blame. */
 static bool narrow_down(struct job *j)
 {
-	struct instance *suspect = NULL;
+	struct pool_instance *suspect = NULL;
 	bool several = false;
 
-	for (struct instance *i = j->instances; i < j->instances + j->n; i++) {
+	for (struct pool_instance *i = j->instances; i < j->instances + j->n; i++) {
 		if (!is_tried(i))
 			continue;
 		i->held_back = suspect != NULL;
@@ -315,7 +315,7 @@ static void find_faults(struct job *j)
 	struct slots *fresh = changed ? runtime_read_slots(j->settings.socket, "") : NULL;
 	const struct slots *have = fresh ? fresh : j->report.had;
 
-	for (struct instance *i = j->instances; i < j->instances + j->n; i++) {
+	for (struct pool_instance *i = j->instances; i < j->instances + j->n; i++) {
 		AUTO_FREE char *error = NULL;
 		struct pool *p = i->text ? pool_parse(i->text, strlen(i->text), &error) : NULL;
 
@@ -369,7 +369,7 @@ static bool leads_to_primary(
 
 /* Notes in `at` whether another program listens at the pool's address, at a port that only the pool's failed next
  * version needs. */
-static void find_taken_ports(const struct job *j, const struct instance *i,
+static void find_taken_ports(const struct job *j, const struct pool_instance *i,
 	const struct pool *in_force, struct served_at *at)
 {
 	AUTO_FREE char *error = NULL;
@@ -395,7 +395,7 @@ static void find_taken_ports(const struct job *j, const struct instance *i,
 
 /* Notes at which addresses HAProxy serves the pool. If HAProxy did not answer this job, the addresses stay as they
  * were; pulse.c finds out whether HAProxy has ended. */
-static void find_served(const struct job *j, struct instance *i)
+static void find_served(const struct job *j, struct pool_instance *i)
 {
 	AUTO_FREE char *error = NULL;
 	struct pool *p =
@@ -449,7 +449,7 @@ static void change_haproxy(struct job *j)
 		j->answers_challenges = certificates_follow(&j->settings, j->news.challenges,
 			j->report.outcome == HAPROXY_WAITS || j->report.late);
 	for (size_t i = 0; i < j->n; i++) {
-		struct instance *instance = &j->instances[i];
+		struct pool_instance *instance = &j->instances[i];
 
 		if (is_tried(instance) && j->report.outcome == HAPROXY_DONE) {
 			instance_set(&instance->text, STEAL(instance->next));
@@ -470,7 +470,7 @@ static void find_leftovers(struct job *j)
 {
 	struct slots *running = runtime_read_slots(j->settings.socket, "");
 
-	for (const struct instance *i = j->instances; i < j->instances + j->n; i++) {
+	for (const struct pool_instance *i = j->instances; i < j->instances + j->n; i++) {
 		AUTO_FREE char *error = NULL;
 		struct pool *p = pool_parse(i->text, strlen(i->text), &error);
 

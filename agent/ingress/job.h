@@ -27,7 +27,7 @@ struct job {
 	struct pool_leftovers *leftovers;
 	struct haproxy_memory *memory;
 	size_t n;
-	struct instance *instances;
+	struct pool_instance *instances;
 	struct site_guards *guards; /* The worker lends its guards to the job. */
 	struct slots *tasks;        /* The job sets the `slow_factor` of these tasks. */
 	size_t n_ports;

@@ -78,12 +78,12 @@ static bool remote_server_fails(const struct stranded_input *in, const struct po
 	return false;
 }
 
-static bool has_no_server(const struct instance *pool)
+static bool has_no_server(const struct pool_instance *pool)
 {
 	return pool->faults.all_down && !pool->has_raw_server;
 }
 
-bool stranded_is(const struct stranded_input *in, const struct instance *pool)
+bool stranded_is(const struct stranded_input *in, const struct pool_instance *pool)
 {
 	if (!has_no_server(pool) || !remote_server_fails(in, &pool->faults))
 		return false;
@@ -109,8 +109,8 @@ static bool has_usable_server(const struct stranded_input *in, const struct slot
 	return false;
 }
 
-struct isolation stranded_isolation(
-	const struct stranded_input *in, const struct instance *pool, const struct slots *tasks)
+struct isolation stranded_isolation(const struct stranded_input *in,
+	const struct pool_instance *pool, const struct slots *tasks)
 {
 	bool has_any = false, has_usable = false;
 	size_t length = strlen(pool->name);

@@ -34,7 +34,7 @@ struct stranded_input {
 void stranded_remember(const struct stranded_input *in, const struct reports *reports);
 
 /* Returns whether a pool is stranded. */
-bool stranded_is(const struct stranded_input *in, const struct instance *pool);
+bool stranded_is(const struct stranded_input *in, const struct pool_instance *pool);
 
 /* Returns whether this node is apart: it reaches at most half of the cluster, and a node that it has lost may have a
  * pool's address. A vipd that has met no other node since its start cannot tell whether any of them runs pools, and
@@ -42,5 +42,5 @@ bool stranded_is(const struct stranded_input *in, const struct instance *pool);
 bool stranded_is_apart(const struct stranded_input *in, bool presumes);
 /* Finds out whether this node, which must be apart, has lost the servers of a pool. `tasks` has the servers of all
  * pools on this node. */
-struct isolation stranded_isolation(
-	const struct stranded_input *in, const struct instance *pool, const struct slots *tasks);
+struct isolation stranded_isolation(const struct stranded_input *in,
+	const struct pool_instance *pool, const struct slots *tasks);

@@ -29,7 +29,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		.offer_all = *name & OFFER_ALL,
 		.before = &before,
 		.to = &list};
-	struct instance i = {.owner = "docker",
+	struct tagged i = {.owner = "docker",
 		.origin = "container c1",
 		.name = name,
 		.service = name,

@@ -109,7 +109,7 @@ static struct offered_list list_of_tag(const char *key, const char *value)
 	struct offered_list l = {.address = NODE};
 	struct reading r = {.arena = arena_new(), .zone = "vip.internal", .before = &l, .to = &l};
 
-	tags_offer(&r, &(struct instance){.name = "a",
+	tags_offer(&r, &(struct tagged){.name = "a",
 			       .service = "a",
 			       .owner = "consul",
 			       .origin = "service a",

@@ -40,7 +40,7 @@ static bool speaks(const struct instance_port *p, uint8_t protocol)
 	return !p->protocol || p->protocol == protocol;
 }
 
-uint16_t instance_guess_port(const struct instance *i, uint16_t of_vip, uint8_t protocol)
+uint16_t instance_guess_port(const struct tagged *i, uint16_t of_vip, uint8_t protocol)
 {
 	uint16_t only = 0;
 	bool several = false;
@@ -67,7 +67,7 @@ const char *instance_publish_at(const struct reading *r)
 	return arena_printf(r->arena, "[%s]", ip_addr_format(&r->to->address6, text));
 }
 
-static void explain(const struct reading *r, const struct instance *i, uint16_t inner,
+static void explain(const struct reading *r, const struct tagged *i, uint16_t inner,
 	uint8_t protocol, struct outer_port *o)
 {
 	const char *other = protocol == IPPROTO_TCP ? "udp" : "tcp";
@@ -102,7 +102,7 @@ static void explain(const struct reading *r, const struct instance *i, uint16_t 
 }
 
 struct outer_port instance_find_outer(
-	const struct reading *r, const struct instance *i, uint16_t inner, uint8_t protocol)
+	const struct reading *r, const struct tagged *i, uint16_t inner, uint8_t protocol)
 {
 	struct outer_port o = {0};
 

@@ -8,7 +8,7 @@
 uint16_t instance_parse_port(const char *text);
 /* Chooses the instance's port for a VIP that names none: the one with the VIP's own number, or else the only one.
  * Returns 0 if that is not clear. */
-uint16_t instance_guess_port(const struct instance *i, uint16_t of_vip, uint8_t protocol);
+uint16_t instance_guess_port(const struct tagged *i, uint16_t of_vip, uint8_t protocol);
 bool instance_is_reachable(const struct reading *r, const struct instance_port *p);
 
 /* A port of the instance at its node's addresses. */
@@ -23,6 +23,6 @@ struct outer_port {
 /* Finds where the instance's own port `inner` is open on its node. `inner` is 0 if it is not clear which port is meant;
  * the result then explains that. */
 struct outer_port instance_find_outer(
-	const struct reading *r, const struct instance *i, uint16_t inner, uint8_t protocol);
+	const struct reading *r, const struct tagged *i, uint16_t inner, uint8_t protocol);
 /* Returns the node's address in the form that Docker's -p takes, for advice in messages. */
 const char *instance_publish_at(const struct reading *r);

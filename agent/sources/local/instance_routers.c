@@ -11,7 +11,7 @@
 
 #define HTTP_PORT 80
 
-static const char *make_up_vip(const struct reading *r, const struct instance *i, const char *wish)
+static const char *make_up_vip(const struct reading *r, const struct tagged *i, const char *wish)
 {
 	const char *all = arena_printf(r->arena, "%s %s", i->owner, wish);
 
@@ -19,7 +19,7 @@ static const char *make_up_vip(const struct reading *r, const struct instance *i
 		checksum_add(CHECKSUM_START, all, strlen(all)), HTTP_PORT);
 }
 
-struct instance_hosts instance_name_hosts(const struct reading *r, const struct instance *i,
+struct instance_hosts instance_name_hosts(const struct reading *r, const struct tagged *i,
 	const char *hosts, bool has_vip, uint16_t said)
 {
 	const char *routes = arena_printf(r->arena, OPTIONS_HOST_GROUP "%s", hosts);
@@ -32,7 +32,7 @@ struct instance_hosts instance_name_hosts(const struct reading *r, const struct 
 /* Returns the port for a Traefik router whose labels name none, or 0 if that is ambiguous. Traefik takes a container's
  * lowest port, published or not; vipd takes port 80 or the only published one. If the two differ, nothing says which
  * the user meant. */
-static uint16_t guess_port(const struct instance *i)
+static uint16_t guess_port(const struct tagged *i)
 {
 	uint16_t own = instance_guess_port(i, HTTP_PORT, IPPROTO_TCP);
 
@@ -45,7 +45,7 @@ static uint16_t guess_port(const struct instance *i)
 
 /* Returns the instance's own port for the number in a label. For a service of Nomad or Consul, which has one port, the
  * label may also give that port's number on the host. */
-static uint16_t find_named(const struct instance *i, const char *text)
+static uint16_t find_named(const struct tagged *i, const char *text)
 {
 	uint16_t port = instance_parse_port(text);
 
@@ -54,8 +54,8 @@ static uint16_t find_named(const struct instance *i, const char *text)
 
 /* Returns the instance's port to which a Traefik router leads: the one in its label, else `otherwise`, else a guess. If
  * that port cannot be used, it marks the router as refused and returns 0. */
-static uint16_t find_port(const struct reading *r, const struct instance *i,
-	struct traefik_router *t, uint16_t otherwise)
+static uint16_t find_port(const struct reading *r, const struct tagged *i, struct traefik_router *t,
+	uint16_t otherwise)
 {
 	uint16_t default_port = otherwise ? otherwise : guess_port(i);
 	uint16_t port = t->port ? find_named(i, t->port) : default_port;
@@ -79,7 +79,7 @@ static uint16_t find_port(const struct reading *r, const struct instance *i,
 
 /* Returns the service's name as Traefik spells it, such as "web-shop" for the service "web" of the Compose project
  * "shop". */
-static const char *default_service(const struct reading *r, const struct instance *i)
+static const char *default_service(const struct reading *r, const struct tagged *i)
 {
 	char *name = arena_strdup(r->arena, i->service);
 
@@ -134,7 +134,7 @@ static void shorten(struct arena *arena, struct traefik_routers *all)
 }
 
 struct instance_routers instance_read_routers(
-	const struct reading *r, const struct instance *i, uint16_t of_vip, uint16_t said)
+	const struct reading *r, const struct tagged *i, uint16_t of_vip, uint16_t said)
 {
 	struct traefik_routers all = traefik_read(r->arena,
 		&(struct traefik_input){i->n_tags, i->tags, i->provider, default_service(r, i)});

@@ -283,7 +283,7 @@ static nsec_t time_to_run(json_object *definition)
 /* Sets the instance's state from the results of its checks. The registration alone says nothing about health: Nomad
  * keeps it while a check fails. */
 static void take_checks(struct reading *r, json_object *declared, json_object *service,
-	json_object *checks, struct instance *i)
+	json_object *checks, struct tagged *i)
 {
 	json_object *definition = find_definition(r, declared, service);
 	struct results all = {.pending = !first_entry(checks)};
@@ -319,8 +319,8 @@ static void read_service(struct reading *r, json_object *allocation, json_object
 	const char *id = tags_escape(r, text_at(allocation, "ID"));
 	const char *name = text_at(service, "ServiceName");
 	struct instance_port port;
-	struct instance i = {.owner = arena_printf(r->arena, "nomad/%s",
-				     tags_escape(r, text_at(allocation, "Namespace"))),
+	struct tagged i = {.owner = arena_printf(r->arena, "nomad/%s",
+				   tags_escape(r, text_at(allocation, "Namespace"))),
 		.origin = origin_describe_allocation(r->arena, id, text_at(allocation, "JobID")),
 		.name = arena_printf(r->arena, "%.54s.%.8s", name, id),
 		.service = name,

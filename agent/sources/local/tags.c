@@ -32,7 +32,7 @@ struct wanted_vip {
 /* What the tags of an instance (a container, or another copy of a service) ask for. */
 struct request {
 	struct reading *r;
-	const struct instance *i;
+	const struct tagged *i;
 	size_t n_mistakes;
 	bool has_vip_tag; /* The instance has a tag vipd.vip, even if that is wrong. */
 	size_t n_vips;
@@ -305,7 +305,7 @@ static void hold_last_result(const struct request *q, struct offered *o)
 	}
 }
 
-static struct lease describe_lease(const struct instance *i, uint16_t port, uint8_t protocol)
+static struct lease describe_lease(const struct tagged *i, uint16_t port, uint8_t protocol)
 {
 	struct lease lease = {.told_pid = i->container_pid};
 
@@ -409,7 +409,7 @@ static struct instance_routers read_routers(struct request *q, const struct want
 	return routers;
 }
 
-void tags_offer(struct reading *r, const struct instance *i)
+void tags_offer(struct reading *r, const struct tagged *i)
 {
 	struct request q = {.r = r, .i = i};
 	const struct wanted_vip *first = NULL;
@@ -442,7 +442,7 @@ void tags_offer(struct reading *r, const struct instance *i)
 				hosts);
 }
 
-bool tags_ask(const struct instance *i)
+bool tags_ask(const struct tagged *i)
 {
 	for (size_t k = 0; k < i->n_tags; k++)
 		if (strncmp(i->tags[k].key, PREFIX, strlen(PREFIX)) == 0 ||
@@ -451,12 +451,12 @@ bool tags_ask(const struct instance *i)
 	return false;
 }
 
-bool tags_matter(const struct reading *r, const struct instance *i)
+bool tags_matter(const struct reading *r, const struct tagged *i)
 {
 	return r->offer_all || tags_ask(i);
 }
 
-void tags_from_list(struct reading *r, json_object *list, struct instance *i)
+void tags_from_list(struct reading *r, json_object *list, struct tagged *i)
 {
 	struct task_label *tags = arena_array(r->arena, length_of(list), sizeof(*tags));
 

@@ -31,7 +31,7 @@ enum hold {
 };
 
 /* One running copy of a service. */
-struct instance {
+struct tagged {
 	const char *owner; /* Who has written the tags, such as "nomad/default". */
 	/* Tells people where the instance comes from, such as "allocation ID of job web". */
 	const char *origin;
@@ -64,13 +64,13 @@ struct instance {
 };
 
 /* Sets the instance's tags from a JSON array of "key=value" strings. */
-void tags_from_list(struct reading *r, json_object *list, struct instance *i);
+void tags_from_list(struct reading *r, json_object *list, struct tagged *i);
 /* Returns whether the instance has a tag for vipd, or one for a router of Traefik. */
-bool tags_ask(const struct instance *i);
+bool tags_ask(const struct tagged *i);
 /* Returns whether vipd must look at the instance: tags_ask() holds, or the setting `offer_all` is on. */
-bool tags_matter(const struct reading *r, const struct instance *i);
+bool tags_matter(const struct reading *r, const struct tagged *i);
 /* Adds the instance's services, and the mistakes in its tags, to the reading's result. */
-void tags_offer(struct reading *r, const struct instance *i);
+void tags_offer(struct reading *r, const struct tagged *i);
 
 /* Returns the id of the allocation, container or service in `o->origin`. It can be used in a URL as it is. */
 const char *tags_id(struct reading *r, const struct offered *o);
