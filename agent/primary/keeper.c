@@ -35,11 +35,6 @@
  * to this value times the number of nodes, so that usually only one writes.
  */
 #define SPREAD_PER_NODE (50 * NSEC_PER_MSEC)
-/*
- * This bit marks an id of a database process that the server has reported itself. Otherwise the kernel's id of its
- * listening socket is used; those count from 1 and never reach this bit.
- */
-#define TOLD_BY_SERVER (UINT64_C(1) << 63)
 /* Within this time a standby tells that its primary has stopped, and a vipd that is back tells its first check. */
 #define NEWS_WITHIN (3 * NSEC_PER_SEC)
 
@@ -64,16 +59,10 @@ struct name {
 	uint32_t logged;
 	/* This node has changed the record itself, so it sends the record without delay. */
 	bool is_author;
+	size_t n_own;
+	struct own_server
+		*own;    /* The servers of this name that this node checks, or has checked. */
 	bool was_served; /* This vipd has seen the name's primary pass its health check. */
-};
-
-/* A server with the option `primary` whose health check runs on this node. */
-struct own {
-	uint64_t name;
-	struct service_key server;
-	uint64_t serial; /* The number of the last run of the check that was added to `watch`. */
-	struct primary_watch watch;
-	bool is_full;
 };
 
 struct keeper {
@@ -84,10 +73,9 @@ struct keeper {
 	struct checker *checker;
 	struct services *services;
 	const struct vip_table *table;
-	size_t n_keys, n_names, n_own;
+	size_t n_keys, n_names;
 	struct service_key *keys; /* The keys of all VIPs with the option `primary`, sorted. */
 	struct name *names;       /* The names, sorted by id. */
-	struct own *own;
 	nsec_t started;
 	/* Tests after a start whether the gateway answers; NULL when that is not needed. */
 	struct gateway *gateway;
@@ -145,6 +133,7 @@ static void name_done(struct name *n)
 {
 	primary_record_done(&n->record);
 	free(n->text);
+	free(n->own);
 }
 
 /* ---- the input of the rules that choose the primary ---- */
@@ -375,71 +364,14 @@ static struct name *name_of_offer(const struct keeper *k, const struct offered *
 	return find_name(k, text);
 }
 
-static struct own *get_own(struct keeper *k, const struct name *n, const struct service_key *server,
-	const struct offered *o)
+static struct own_server *server_of_instance(
+	struct name *n, const struct service_key *id, const struct instance *in)
 {
-	struct own *own;
-
-	for (size_t i = 0; i < k->n_own; i++)
-		if (k->own[i].name == n->id && service_key_equal(&k->own[i].server, server))
-			return &k->own[i];
-	own = ARRAY_ADD(k->own, k->n_own);
-	*own = (struct own){n->id, *server,
-		.watch = {.standby_socket = o->standby_socket,
-			.saw_holder = n->was_served,
-			.behind = o->words.behind,
-			.data = o->words.data,
-			.copied = o->words.copied,
-			.told = o->words.copied}};
-	return own;
-}
-
-static void forget_own(struct keeper *k, const struct name *n)
-{
-	for (size_t i = k->n_own; i-- > 0;)
-		if (k->own[i].name == n->id)
-			ARRAY_REMOVE(k->own, k->n_own, i);
-}
-
-/*
- * Returns an id that changes when the checked server restarts; `known` is an earlier one. The best id is one that the
- * server reports itself, and the next best is that of its listening socket. A socket in a container or on another
- * machine cannot be seen; then the result is 1 while the port is open, and 0 while it is closed.
- */
-static uint64_t instance_id_of(
-	const struct check_attempt *a, uint64_t known, bool built_in, bool closed)
-{
-	bool listens = a->answer != ANSWER_BROKEN || !closed;
-
-	if (a->run && listens)
-		return a->run | TOLD_BY_SERVER;
-	if (built_in && (known & TOLD_BY_SERVER))
-		return known;
-	return a->socket ?: listens;
-}
-
-static void take_attempt(const struct keeper *k, struct own *own, const struct primary_report *r,
-	const struct primary_server *s, const struct offered *o)
-{
-	const struct check_attempt *a = services_last_attempt(k->services, o);
-	struct primary_attempt attempt;
-
-	if (!a || a->serial == own->serial)
-		return;
-	attempt = (struct primary_attempt){.answer = a->answer,
-		.built_in = attempt_knows_standby(o->check),
-		.passed_before = o->state == OFFERED_PASSES || o->state == OFFERED_FAILS,
-		.elected = attempt_asks_arbiter(o->check),
-		.late = a->late,
-		.run = a->run,
-		.position = a->position,
-		.at = now_ns()};
-	attempt.socket = instance_id_of(a, own->watch.standby_socket, attempt.built_in, s->closed);
-	own->serial = a->serial;
-	own->is_full = a->full_for >= PRIMARY_FULL_AFTER;
-	if (own->watch.standby_socket == OFFERED_SOME_SOCKET)
-		own->watch.standby_socket = attempt.socket;
-	primary_watch_take(&own->watch, r->record, &r->view, s, &attempt);
+	for (size_t i = 0; i < n->n_own; i++)
+		if (service_key_equal(&n->own[i].id, id))
+			return &n->own[i];
+	*ARRAY_ADD(n->own, n->n_own) = own_server_new(in, id, n->was_served);
+	return &n->own[n->n_own - 1];
 }
 
 /*
@@ -447,67 +379,46 @@ static void take_attempt(const struct keeper *k, struct own *own, const struct p
  * replaced as the primary and may not become it again, or that it has since been a standby. Returns whether the record
  * has changed.
  */
-static bool import_old_state(struct name *n, const struct service_key *id, const struct offered *o)
+static bool import_old_state(
+	struct name *n, const struct service_key *id, const struct instance *in)
 {
 	bool lost = primary_record_standing(&n->record, id) == STANDING_LOST;
 
-	if (!o->words.old || !(o->words.replaced || (lost && o->standby_socket)))
+	if (!in->verdict.old || !(in->verdict.replaced || (lost && in->standby_socket)))
 		return false;
-	primary_record_state(&n->record, id, o->words.replaced);
+	primary_record_state(&n->record, id, in->verdict.replaced);
 	return true;
 }
 
 /*
- * Applies the last health check of this node's service number `i` to the record of who is the primary, and tells the
+ * Applies the last health check of this node's server to the record of who is the primary, and tells the
  * other nodes the server's state. A server on a machine without vipd may be checked by several nodes. Only the one that
  * the table of VIPs lists for it (b->agent) runs primary_step().
  */
-static void step_own(struct keeper *k, struct name *n, size_t i)
+static void step_own(struct keeper *k, struct name *n, struct instance *in)
 {
-	const struct offered *o = &services_own(k->services)->list[i];
+	const struct offered *o = &in->wanted;
 	const struct service_key id = {
 		o->address.family ? o->address : *node_main_address(k->node), o->port};
 	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
 	const struct primary_server *s = find_server(&r.view, &id);
-	struct own *own = get_own(k, n, &id, o);
-	const struct vip_backend *b;
-	bool wrote, in_doubt;
-	enum primary_standing standing;
-	struct primary_words words;
+	const uint64_t wall = (uint64_t)time(NULL);
+	struct own_server *own = server_of_instance(n, &id, in);
+	bool wrote;
 
 	if (!s || !r.backends)
 		return;
-	b = r.backends[s - r.view.servers];
-	take_attempt(k, own, &r, s, o);
-	wrote = k->heard && import_old_state(n, &id, o);
-	if (node_owns(k->node, &b->agent))
-		wrote |= primary_step(&own->watch, &n->record, &r.view, s, (uint64_t)time(NULL));
+	own_server_watch(own, in, &n->record, &r.view, s, now_ns());
+	wrote = k->heard && import_old_state(n, &id, in);
+	if (node_owns(k->node, &r.backends[s - r.view.servers]->agent))
+		wrote |= primary_step(&own->watch, &n->record, &r.view, s, wall);
 	if (wrote || n->write_at) {
 		k->changed = n->is_author = true;
 		(void)write_record(k, n);
 	}
-	standing = primary_standing(&n->record, &r.view, &id);
-	/*
-	 * A standby that may replicate from the wrong server ("astray") keeps that mark while its check shows no
-	 * replication or no clear result, unless it is already known to have missed writes.
-	 */
-	in_doubt = o->words.astray && !own->watch.behind &&
-		   (own->watch.last.answer == ANSWER_DETACHED ||
-			   own->watch.last.answer == ANSWER_UNSURE);
-	words = (struct primary_words){.behind = own->watch.behind,
-		.detached = own->watch.last.answer == ANSWER_DETACHED,
-		.unclear = primary_is_unclear(&own->watch),
-		.full = own->is_full,
-		.copied = own->watch.told,
-		.data = own->watch.data,
-		.astray = primary_is_served(r.outcome.state) && r.outcome.holder &&
-			  !r.outcome.holder->down &&
-			  (in_doubt || primary_may_follow_another(&own->watch, &n->record, &r.view,
-					       s, (uint64_t)time(NULL))),
-		.holds = standing == STANDING_HOLDS,
-		.replaced = standing >= STANDING_LOST};
 	if (k->heard)
-		services_set_primary(k->services, i, &words, own->watch.standby_socket);
+		services_deliver(k->services, in,
+			own_server_verdict(own, in, &n->record, &r.view, &r.outcome, s, wall));
 }
 
 /* ---- periodic work ---- */
@@ -618,13 +529,14 @@ static bool step_offers(struct keeper *k)
 {
 	bool offers = false;
 
-	for (size_t i = 0; i < services_own(k->services)->n; i++) {
-		const struct offered *o = &services_own(k->services)->list[i];
-		struct name *n = o->options.primary ? name_of_offer(k, o) : NULL;
+	EACH_INSTANCE (in, services_instances(k->services)) {
+		struct name *n = instance_check(in) && in->wanted.options.primary
+					 ? name_of_offer(k, &in->wanted)
+					 : NULL;
 
 		offers |= n != NULL;
 		if (n && n->vips[0])
-			step_own(k, n, i);
+			step_own(k, n, in);
 	}
 	return offers;
 }
@@ -646,7 +558,6 @@ static int on_timer(sd_event_source *source, uint64_t usec, void *userdata)
 		else if (n->write_at && n->write_at <= now_ns())
 			(void)write_record(k, n);
 		if (!n->record.n && !n->vips[0]) {
-			forget_own(k, n);
 			name_done(n);
 			ARRAY_REMOVE(k->names, k->n_names, i);
 		}
@@ -754,11 +665,12 @@ struct keeper *keeper_new(sd_event *loop, const struct config *config, const str
 
 void keeper_stop(struct keeper *k)
 {
-	for (size_t i = 0; k && i < k->n_own; i++) {
-		struct name *n = get_name(k, k->own[i].name);
+	for (size_t i = 0; k && i < k->n_names; i++) {
+		struct name *n = &k->names[i];
 
-		if (primary_note_last(&k->own[i].watch, &n->record, &k->own[i].server))
-			(void)write_record(k, n);
+		for (size_t j = 0; j < n->n_own; j++)
+			if (primary_note_last(&n->own[j].watch, &n->record, &n->own[j].id))
+				(void)write_record(k, n);
 	}
 }
 
@@ -772,7 +684,6 @@ struct keeper *keeper_free(struct keeper *k)
 	gateway_free(k->gateway);
 	free(k->keys);
 	free(k->names);
-	free(k->own);
 	sd_event_source_disable_unref(k->timer);
 	free(k);
 	return NULL;

@@ -11,12 +11,9 @@
  * A document is a value with a key, which gossip copies to all nodes. The judge (readiness/judge.h) chooses the
  * backends that get connections. The checker collects its input.
  */
-#include "agent/primary/rules.h"
+#include "agent/primary/own_server.h"
 #include "agent/readiness/checker.h"
 #include "agent/sources/services/services.h"
-
-/* A server counts as full when it has had no free connection slot for this long. A burst of clients ends sooner. */
-#define PRIMARY_FULL_AFTER (30 * NSEC_PER_SEC)
 
 struct keeper;
 

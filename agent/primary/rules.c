@@ -359,9 +359,18 @@ static bool lags(const struct primary_watch *w, const struct primary_record *r,
 }
 
 /*
- * Follows what a standby copies from `holder`, which may be NULL. Only a position that grows counts: a standby that is
- * ahead since a failover or an accepted restore may be connected, too. A run of the holder that is not recorded yet soon
- * sends more than it has started with, and must not be judged by that. So nothing is told while the stream goes on.
+ * Follows what a standby copies from `holder`, which may be NULL. `copied` is what this node knows, and `told` what the
+ * others learn. Each row that applies takes effect, in this order:
+ *
+ *	the attempt finds				effect		why
+ *	a higher position, after one that followed,	copied grows	a standby that is ahead since a failover or a
+ *	  in the same term and run					  restore may be connected, too
+ *	a stream from a holder whose run is not		copied = told	that run soon sends more than it has started
+ *	  recorded yet							  with, and must not be judged by that
+ *	no stream, or a holder that is missing,		told = copied	while the stream goes on, it would change with
+ *	  closed or down						  each write
+ *	a stream of the log of a recorded run, and	it follows	beside another primary, nobody knows which of
+ *	  no other server that passes					  them the standby follows
  */
 static void take_copy(struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *holder,
@@ -380,14 +389,25 @@ static void take_copy(struct primary_watch *w, const struct primary_record *r,
 		w->told = w->copied;
 	w->follows = a->answer == ANSWER_STANDBY && a->position.is_log_copied && works(v, holder) &&
 		     !is_new_run;
-	/* Beside another primary, nobody knows which of them the standby follows. */
 	EACH_SERVER (s, v)
 		w->follows &= s == holder || !s->passes || s->down;
 }
 
 /*
- * Returns whether `own` has the name's data at the attempt `last`, in whatever role. The last holder must have all that it
- * had. Another server that neither passes nor streams is measured like a standby. One that lacks data must catch up.
+ * Returns whether `own` has the name's data at the attempt `last`, in whatever role. The first row that applies decides:
+ *
+ *	the server is			its attempt			its data is
+ *	the only one, or one of `any`	any				presumed
+ *	the holder			passes				presumed
+ *	barred for a lack of data	passes				presumed if primary_has_data(), else lacking
+ *	the last holder			has a position			lacking if that falls short of its own record
+ *	the last holder			has none			as before, but unchecked once its port has closed
+ *	another one, not lacking	fails, or receives nothing	lacking if it is below the holder's of a minute ago
+ *	another one, not lacking	any other			presumed
+ *	another one, lacking		passes				lacking
+ *	another one, lacking		any, beside a new holder	lacking, until that has recorded its position
+ *	another one, lacking		has a position, as the record	lacking until it has caught up
+ *	another one, lacking		has none to compare		presumed only if it streams
  */
 static enum primary_data judge_data(const struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *own)
@@ -415,7 +435,6 @@ static enum primary_data judge_data(const struct primary_watch *w, const struct 
 		return is_idle && now->applied && now->applied < latest.earlier ? DATA_LACKING
 										: DATA_PRESUMED;
 	}
-	/* A new holder records its position a moment after it has taken the name. */
 	if (w->last.answer == ANSWER_PASSES || (holder && holder->start.run && !latest.run))
 		return DATA_LACKING;
 	if (now->applied && latest.applied)

@@ -10,10 +10,7 @@
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/database.h"
 
-static struct attempt *attempt;
-
-static void on_done(
-	void *userdata, enum answer answer, const char *problem, const char *gist, uint64_t run)
+static void on_done(void *userdata, struct attempt_result *r)
 {
 	static const char *const words[] = {[ANSWER_BROKEN] = "broken",
 		[ANSWER_PASSES] = "passes",
@@ -22,8 +19,7 @@ static void on_done(
 		[ANSWER_UNSURE] = "unsure",
 		[ANSWER_UNASKED] = "unasked"};
 
-	printf("%s: %s%s\n", words[answer], attempt_found_full(attempt) ? "[full] " : "",
-		str_or(problem, ""));
+	printf("%s: %s%s\n", words[r->answer], r->is_full ? "[full] " : "", str_or(r->problem, ""));
 	sd_event_exit(userdata, 0);
 }
 
@@ -45,6 +41,6 @@ int main(int argc, char **argv)
 	for (int i = 5; i < argc; i++)
 		if (ip_addr_parse(argv[i], &t.addresses[t.n_addresses++]) < 0)
 			return 2;
-	attempt = attempt_start(loop, check, &t, on_done, loop);
+	(void)attempt_start(loop, check, &t, on_done, loop);
 	return sd_event_loop(loop) < 0;
 }

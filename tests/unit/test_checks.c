@@ -21,6 +21,7 @@
 struct world {
 	sd_event *loop;
 	struct checks *checks;
+	struct instances instances;
 	unsigned int n_changes;
 	int server;
 	sd_event_source *io, *client;
@@ -90,6 +91,7 @@ static int tear_down(void **state)
 	struct world *w = *state;
 
 	checks_free(w->checks);
+	instances_done(&w->instances);
 	sd_event_source_disable_unref(w->io);
 	sd_event_source_disable_unref(w->client);
 	close(w->server);
@@ -103,6 +105,7 @@ static void set(struct world *w, const char *check)
 {
 	struct offered_list l = {.address = {AF_INET, {127, 0, 0, 1}}};
 	struct offered o = {.name = "a", .port = w->port, .protocol = IPPROTO_TCP};
+	struct instances ended;
 
 	if (check) {
 		o.check = xstrdup(check);
@@ -110,7 +113,11 @@ static void set(struct world *w, const char *check)
 		o.listener = w->listener;
 		offered_add(&l, &o);
 	}
-	checks_set(w->checks, &l);
+	if (w->listener && !w->instances.n)
+		(void)instances_add_stored(&w->instances, &o);
+	ended = instances_read(&w->instances, &l, false);
+	checks_set(w->checks, &w->instances, &l);
+	instances_done(&ended);
 	offered_done(&l);
 }
 
@@ -218,12 +225,23 @@ static void test_commands(void **state)
 	wait_until(w, CHECK_UNHEALTHY, "Gr\u00f6\u00dfe ? ?");
 }
 
-static struct check_result result_of(const struct world *w)
+static struct checked result_of(const struct world *w)
 {
-	size_t n;
-	AUTO_FREE struct check_result *list = checks_list(w->checks, &n);
+	return w->instances.list[0]->check;
+}
 
-	return list[0];
+static uint64_t stored_listener(const struct world *w)
+{
+	char why[SERVICE_PROBLEM_MAX + 1];
+
+	return instance_tell(w->instances.list[0], why).listener;
+}
+
+static void restart(struct world *w)
+{
+	checks_free(w->checks);
+	instances_done(&w->instances);
+	w->checks = checks_new(w->loop, on_changed, w);
 }
 
 static void test_a_command_that_prints_much(void **state)
@@ -250,14 +268,13 @@ static bool passes_after(struct world *w, int status)
 		status < 0 ? xstrdup("/bin/sleep 9") : xasprintf("/bin/sh -c 'exit %d'", status);
 	unsigned int n_changes = w->n_changes;
 
-	checks_free(w->checks);
-	w->checks = checks_new(w->loop, on_changed, w);
+	restart(w);
 	set(w, command);
 	for (nsec_t end = now_ns() + PATIENCE; w->n_changes == n_changes;) {
 		assert_true(now_ns() < end);
 		assert_true(sd_event_run(w->loop, 100000) >= 0);
 	}
-	w->listener = result_of(w).listener;
+	w->listener = stored_listener(w);
 	return result_of(w).state == CHECK_HEALTHY;
 }
 
@@ -321,15 +338,14 @@ static void test_a_primary_whose_check_ends_late_is_only_shaky(void **state)
 	w->primary = PRIMARY_YES;
 	listen(w->server, 5);
 	assert_true(passes_after(w, 0));
-	checks_free(w->checks);
-	w->checks = checks_new(w->loop, on_changed, w);
+	restart(w);
 	set(w, "/bin/sleep 9");
 	assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
 	poll(NULL, 0, 3100);
 	for (unsigned int n_changes = w->n_changes; w->n_changes == n_changes;)
 		assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
 	assert_true(result_of(w).shaky);
-	assert_int_equal(result_of(w).listener, w->listener);
+	assert_int_equal(stored_listener(w), w->listener);
 }
 
 static void run_for(struct world *w, nsec_t time)
@@ -385,7 +401,7 @@ static void test_a_pause_of_the_host_is_no_hang(void **state)
 		sd_event_run(w->loop, 1000);
 	poll(NULL, 0, ATTEMPT_LIMIT / NSEC_PER_MSEC);
 	run_for(w, NSEC_PER_SEC / 2);
-	assert_string_equal(result_of(w).latest, "timed out");
+	assert_string_equal(result_of(w).failure, "timed out");
 	assert_true(is_now(w, CHECK_HEALTHY, NULL));
 }
 
@@ -411,21 +427,25 @@ static void test_a_primary_does_not_wait_for_many_other_checks(void **state)
 {
 	struct world *w = *state;
 	struct offered_list l = {.address = {AF_INET, {127, 0, 0, 1}}};
-	uint64_t serial = 0;
+	nsec_t seen[300] = {0};
+	unsigned int n_own = 0, n_all = 0;
 
 	while (l.n < 300)
 		offered_add(&l, &(struct offered){.name = "a", .port = w->port, .protocol = IPPROTO_TCP, .check = xstrdup("tcp")});
 	l.list->options.primary = PRIMARY_ANY;
-	checks_set(w->checks, &l);
-	for (int n_attempts = 0; n_attempts < 3;) {
-		const struct check_attempt *last;
-
+	assert_int_equal(instances_read(&w->instances, &l, false).n, 0);
+	checks_set(w->checks, &w->instances, &l);
+	while (n_own < 3) {
 		assert_true(sd_event_run(w->loop, PATIENCE / NSEC_PER_USEC) > 0);
-		last = checks_last_attempt(w->checks, l.list);
-		n_attempts += last && last->serial != serial;
-		serial = last ? last->serial : 0;
+		for (size_t i = 0; i < l.n; i++) {
+			nsec_t at = w->instances.list[i]->check.attempt.at;
+
+			n_all += at != seen[i];
+			n_own += at != seen[i] && i == 0;
+			seen[i] = at;
+		}
 	}
-	assert_in_range(serial, 3, 2 * l.n - 5); /* some others have not had their second one */
+	assert_in_range(n_all, 3, 2 * l.n - 5); /* some others have not had their second one */
 	offered_done(&l);
 }
 

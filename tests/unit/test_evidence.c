@@ -12,7 +12,7 @@
 
 static void test_only_the_values_count(void **state)
 {
-	struct evidence *e = PARSE("a standby\n" QUESTION "loading:0\nrole:slave");
+	struct session_evidence *e = PARSE("a standby\n" QUESTION "loading:0\nrole:slave");
 	const struct evidence_question *q = e->questions;
 
 	assert_int_equal(e->n, 1);
@@ -40,7 +40,7 @@ static void test_incomplete_evidence_is_none(void **state)
 
 static void test_slots_are_counted_beside_the_evidence(void **state)
 {
-	struct evidence *e = PARSE(QUESTION "role:a\0redis\0info\0end\0role:\0\0\0role:a");
+	struct session_evidence *e = PARSE(QUESTION "role:a\0redis\0info\0end\0role:\0\0\0role:a");
 	const struct evidence_question *q = &e->questions[0], *pooled = &e->questions[1];
 
 	assert_true(evidence_is_confirmed(q, "used:9,limit:9,role:a"));

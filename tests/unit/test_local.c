@@ -905,18 +905,23 @@ static void test_how_long_a_container_keeps_its_port(void **state)
 	}
 }
 
-/* Replaces `l` with a list of this one service, as after a restart of vipd. Returns whether it gets connections. */
-static bool keeps_lease(struct offered_list *l, const struct offered *o)
+/* Restarts vipd with the state file of `all`, and reads this one service. Returns whether it gets connections. */
+static bool keeps_lease(struct instances *all, const struct offered *o)
 {
-	AUTO_FREE char *saved = offered_to_state(l);
-	struct offered_list before;
+	CLEANUP(offered_done) struct offered_list l = {0}, stored = {0}, reading = {0};
+	AUTO_FREE char *saved = NULL;
+	char why[SERVICE_PROBLEM_MAX + 1];
 
-	offered_from_state(&before, saved);
-	offered_done(l);
-	assert_true(offered_add_copy(l, o));
-	leases_update(l, &before);
-	offered_done(&before);
-	return l->list->state == OFFERED_PASSES;
+	instances_tell(all, &l);
+	saved = offered_to_state(&l);
+	offered_from_state(&stored, saved);
+	instances_done(all);
+	if (stored.n)
+		(void)instances_add_stored(all, stored.list);
+	assert_true(offered_add_copy(&reading, o));
+	assert_int_equal(instances_read(all, &reading, true).n, 0);
+	(void)leases_check(all);
+	return instance_tell(all->list[0], why).state == OFFERED_PASSES;
 }
 
 static void test_a_lease_lasts_as_long_as_the_process(void **state)
@@ -925,7 +930,7 @@ static void test_a_lease_lasts_as_long_as_the_process(void **state)
 	struct offered o = {"one", "web:80", 4000, IPPROTO_TCP, .state = OFFERED_PASSES,
 		.owner = (char *)"docker", .origin = (char *)"first start",
 		.lease = {LEASE_DAEMON, ":", fork()}};
-	struct offered_list l = {0};
+	struct instances l = {0};
 
 	if (o.lease.told_pid == 0)
 		_exit(0); /* It stays in /proc until waitpid(). */
@@ -945,10 +950,10 @@ static void test_a_lease_lasts_as_long_as_the_process(void **state)
 	o.lease.unheard = false;
 	assert_true(keeps_lease(&l, &o));
 
-	l.list->lease.seen.process.started--; /* Another process has got the same number. */
+	l.list[0]->lease.process.started--; /* Another process has got the same number. */
 	o.lease.unheard = true;
 	assert_false(keeps_lease(&l, &o));
-	offered_done(&l);
+	instances_done(&l);
 }
 
 static void test_which_port_of_a_container(void **state)

@@ -18,7 +18,6 @@
 #include "agent/readiness/ports/handshake.h"
 #include "agent/sources/services/database.h"
 #include "agent/sources/services/database_input.h"
-#include "agent/sources/services/evidence.h"
 #include "agent/sources/services/grpc.h"
 #include "agent/sources/services/service.h"
 
@@ -37,15 +36,6 @@
 	"[ -x ~root ] || export HOME=/nonexistent; " \
 	"echo 0 2>/dev/null >/proc/self/oom_score_adj; /bin/sh -c \"$0\"; exit $?"
 
-/* The line that redis_passes() of database.sh prints after the run. */
-#define NOT_DURABLE_LINE "\ndurable=no\n"
-/* The line that tell_full() of database.sh prints. */
-#define FULL_LINE "slots=full\n"
-/* The start of the line that tell_system() prints. */
-#define SYSTEM_LINE "\nsystem="
-/* The start of what tell_position() prints. */
-#define POSITION_LINE "\nposition="
-
 struct attempt {
 	sd_event_source *io, *timer;
 	int fd;
@@ -60,11 +50,8 @@ struct attempt {
 	char *service; /* of gRPC; NULL for other checks */
 	struct grpc_call *call;
 	struct process *process;
-	uint64_t run, system_id;
-	struct position position;
 	uint64_t input; /* the digest of a database's input; 0 for other checks */
-	struct evidence *evidence;
-	bool found_full, found_not_durable, found_sick;
+	struct attempt_result result;
 	int status; /* of HTTP, or of a process that has ended in time; else 0 */
 	enum answer failure; /* what a problem means */
 	const char *failed; /* the problem that the timer is to tell */
@@ -82,7 +69,7 @@ struct attempt *attempt_cancel(struct attempt *a)
 	grpc_call_free(a->call);
 	free(a->service);
 	process_free(a->process);
-	evidence_free(a->evidence);
+	evidence_free(a->result.evidence);
 	free(a->path);
 	free(a->host);
 	free(a->login);
@@ -97,7 +84,7 @@ static const char *gist_of_database(const struct attempt *a, const char *problem
 		return "the server is a standby";
 	if (a->failure == ANSWER_DETACHED)
 		return "the server is a standby, but receives nothing";
-	if (a->found_full)
+	if (a->result.is_full)
 		return "the server has no free connection slot";
 	if (str_starts_with(problem, DATABASE_NO_LOGIN))
 		return "the check cannot log in";
@@ -130,7 +117,10 @@ static void finish(struct attempt *a, const char *problem)
 	a->io = sd_event_source_disable_unref(a->io);
 	cleanup_close(&a->fd);
 	a->fd = -1;
-	a->done(a->userdata, problem ? a->failure : ANSWER_PASSES, with_port, gist, a->run);
+	a->result.answer = problem ? a->failure : ANSWER_PASSES;
+	a->result.problem = with_port;
+	a->result.gist = gist;
+	a->done(a->userdata, &a->result);
 	attempt_cancel(a);
 }
 
@@ -240,7 +230,7 @@ static void on_called(void *userdata, const char *problem, bool is_sick)
 
 	a->answered = true;
 	a->failed = problem;
-	a->found_sick = is_sick;
+	a->result.is_sick = is_sick;
 	timer_at(a->timer, 0);
 }
 
@@ -369,30 +359,43 @@ static const char *summarize(const char *text, char ret[PROBLEM_MAX])
 	return disarm(ret);
 }
 
+/* Takes one line KEY=VALUE of database.sh. */
+static void take_fact(struct attempt_result *r, const char *line, int status)
+{
+	const char *value = strchrnul(line, '=') + !!strchr(line, '=');
+
+	if (str_starts_with(line, "run=") && *value)
+		r->run = checksum_add(CHECKSUM_START, line, strlen(line));
+	else if (str_starts_with(line, "system="))
+		r->system_id = strtoull(value, NULL, 10);
+	else if (str_starts_with(line, "position="))
+		r->position = position_read(value, status != 0);
+	r->is_full |= strcmp(line, "slots=full") == 0;
+	r->not_durable |= strcmp(line, "durable=no") == 0;
+}
+
+/* Takes the facts of a check's output, and returns the text that follows them. A user's command can only tell its run,
+ * in the first line. */
+static const char *read_report(struct attempt *a, const char *at, int status)
+{
+	while (a->input ? *at && !str_starts_with(at, "why=") : str_starts_with(at, "run=")) {
+		AUTO_FREE char *line = xstrndup(at, strcspn(at, "\n"));
+
+		take_fact(&a->result, line, status);
+		at += strlen(line);
+		at += a->input && *at;
+	}
+	return a->input && *at ? at + strlen("why=") : at;
+}
+
 static void on_ended(void *userdata, const struct process_result *result)
 {
 	struct attempt *a = userdata;
-	size_t n_run = strncmp(result->output, "run=", 4) == 0 ? strcspn(result->output, "\n") : 0;
-	const char *said = result->output + n_run;
+	const char *said = read_report(a, result->output, result->status);
 	char text[PROBLEM_MAX];
 
-	if (a->input && str_starts_with(said, SYSTEM_LINE)) {
-		a->system_id = strtoull(said + strlen(SYSTEM_LINE), NULL, 10);
-		said = strchrnul(said + 1, '\n');
-	}
-	if (a->input && strstr(said, POSITION_LINE)) {
-		said = strstr(said, POSITION_LINE) + 1;
-		a->position = position_read(said, result->status != 0);
-		said = strchrnul(said, '\n');
-	}
-	a->found_full = a->input && str_starts_with(said, FULL_LINE);
-	if (a->found_full)
-		said += strlen(FULL_LINE);
 	if (a->input)
-		a->evidence = evidence_parse(result->output, result->n_output, a->input);
-	a->found_not_durable = a->input && result->status == 0 && strstr(result->output, NOT_DURABLE_LINE);
-	if (n_run > 4)
-		a->run = checksum_add(CHECKSUM_START, result->output, n_run);
+		a->result.evidence = evidence_parse(result->output, result->n_output, a->input);
 	if (result->status != 0 && !*summarize(result->errors, text) &&
 		!*summarize(said, text))
 		snprintf(text, sizeof(text), "the %s ended with status %d",
@@ -459,36 +462,6 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 	return process_new(loop, &options, on_ended, a, &a->process);
 }
 
-struct evidence *attempt_take_evidence(struct attempt *a)
-{
-	return STEAL(a->evidence);
-}
-
-uint64_t attempt_system_id(const struct attempt *a)
-{
-	return a->system_id;
-}
-
-struct position attempt_position(const struct attempt *a)
-{
-	return a->position;
-}
-
-bool attempt_found_full(const struct attempt *a)
-{
-	return a->found_full;
-}
-
-bool attempt_found_sick(const struct attempt *a)
-{
-	return a->found_sick;
-}
-
-bool attempt_found_not_durable(const struct attempt *a)
-{
-	return a->found_not_durable;
-}
-
 bool attempt_knows_standby(const char *check)
 {
 	const char *file;
@@ -499,14 +472,6 @@ bool attempt_knows_standby(const char *check)
 bool attempt_is_process(const char *check)
 {
 	return *check == '/' || attempt_knows_standby(check);
-}
-
-bool attempt_asks_arbiter(const char *check)
-{
-	const char *file;
-	const struct database *d = database_of(check, &file);
-
-	return d && d->is_arbiter;
 }
 
 struct attempt *attempt_start(sd_event *loop, const char *check,

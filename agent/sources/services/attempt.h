@@ -4,6 +4,7 @@
 #include <systemd/sd-event.h>
 
 #include "agent/base/util.h"
+#include "agent/sources/services/evidence.h"
 #include "agent/sources/services/position.h"
 #include "agent/table/options.h"
 #include "ipvs/model.h"
@@ -49,10 +50,19 @@ static inline bool answer_is_standby(enum answer a)
 	return a == ANSWER_STANDBY || a == ANSWER_DETACHED;
 }
 
-/* `problem`: one printable line; NULL exactly with ANSWER_PASSES. `run` changes with each start of the database; 0: it has
- * not told. `gist` is the problem in vipd's own words, which anybody may read: "GET /health gives 404". */
-typedef void attempt_done(
-	void *userdata, enum answer answer, const char *problem, const char *gist, uint64_t run);
+struct attempt_result {
+	enum answer answer;
+	const char *problem; /* One printable line; NULL exactly with ANSWER_PASSES. */
+	const char *gist;    /* The problem in vipd's own words, which anybody may read: "GET /health gives 404". */
+	uint64_t run;        /* It changes with each start of the database; 0 if that has not told. */
+	uint64_t system_id;  /* The identifier that the built-in check of PostgreSQL has read, or 0. */
+	struct position position;
+	bool is_full;     /* A database has reached its limit for the connections of all users. */
+	bool not_durable; /* The server is a master of Redis that has replicas, but no append-only file. */
+	bool is_sick;     /* gRPC's health service has answered with another status than SERVING. */
+	struct session_evidence *evidence; /* done() may take it over. It is NULL if there is none. */
+};
+typedef void attempt_done(void *userdata, struct attempt_result *result);
 
 /* `check` is "tcp": the port answers a handshake, which is never completed; "http:/PATH": it answers with a status from
  * 200 to 399, and " host=NAME" and " FILE", which has a login, may follow;
@@ -61,22 +71,8 @@ typedef void attempt_done(
 struct attempt *attempt_start(sd_event *loop, const char *check,
 	const struct attempt_target *target, attempt_done *done, void *userdata);
 struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL */
-/* Within done(): hands over the evidence for a database's answer (evidence.h). NULL: there is none. */
-struct evidence *attempt_take_evidence(struct attempt *a);
-/* Within done(): whether the server is a master of Redis that has replicas, but no append-only file. */
-bool attempt_found_not_durable(const struct attempt *a);
-/* Within done(): whether a database has said that it has reached its limit for the connections of all users. */
-bool attempt_found_full(const struct attempt *a);
-/* Within done(): whether gRPC's health service has answered with another status than SERVING. */
-bool attempt_found_sick(const struct attempt *a);
-/* Within done(): the system identifier that the built-in check of PostgreSQL has read, or 0. */
-uint64_t attempt_system_id(const struct attempt *a);
-/* Within done(): how far the database has come, if a built-in check has read that. */
-struct position attempt_position(const struct attempt *a);
 
 /* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
 bool attempt_knows_standby(const char *check);
 /* Whether it starts a process. */
 bool attempt_is_process(const char *check);
-/* Whether it passes only on the server that a failover tool has chosen. */
-bool attempt_asks_arbiter(const char *check);

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 #
 # The checks of databases that come with vipd. The script is built into vipd, which feeds it to sh for each attempt. It ends
-# with one of the answers of attempt.h, and prints one line of up to 119 bytes unless it passes. database_input.c sets:
+# with one of the answers of attempt.h. database_input.c sets:
 #
 #   check, file   the check's name and its file
 #   set_KEY       each line of that file
@@ -14,7 +14,16 @@
 #   primary       not empty: the service has `primary`; else it is a name for reads
 #   session       not empty: do not check, but run this client for a session (session.h)
 #
-# With "passes" and "standby", a check also tells its evidence (evidence.h). That must have all values on which the answer
+# A check prints one report of lines KEY=VALUE. Each is optional:
+#
+#   run=TEXT        changes with each start of the server, and only then
+#   system=NUMBER   a primary shares it with its standbys, and with no database that was made anew
+#   position=TEXT   the part of the server's reply that says how far its data has come (position.h)
+#   slots=full      the server has reached its limit for all users
+#   durable=no      a master with replicas would lose data in a crash
+#   why=TEXT        why it does not pass, in up to 119 bytes. This comes last, since a client's error may have several lines
+#
+# With "passes" and "standby", a check then tells its evidence (evidence.h). That must have all values on which the answer
 # depends: vipd does not run the check again while they stay the same.
 #
 # Passwords go to the clients by the environment. Some servers translate their errors, so only codes decide
@@ -23,23 +32,19 @@
 # shellcheck disable=SC2317 # checks, sessions and evidence are called by name
 
 say() { printf '%s\n' "$*"; }
+# report KEY VALUE
+report() { [ -z "$2" ] || say "$1=$2"; }
 passes() { $evidence; exit 0; }
-broken() { say "$@"; exit 1; }
-unsure() { say "$@"; exit 75; }
+broken() { report why "$*"; exit 1; }
+unsure() { report why "$*"; exit 75; }
 # The server may serve its clients all the same. The first words are DATABASE_NO_LOGIN of database.h.
 no_login() { unsure "no login: $*"; }
-standby() { say "$@"; $evidence; exit 76; }
-detached() { say "$@"; exit 176; }
+standby() { report why "$*"; $evidence; exit 76; }
+detached() { report why "$*"; exit 176; }
 # A standby that must serve no reads, even while there is no primary.
 unreadable() { if [ -n "$primary" ]; then detached "$@"; else broken "$@"; fi; }
-# Comes before the answer, with a text that changes with each start of the server, and only then.
-tell_run() { [ -z "$1" ] || say "run=$1"; }
-# Follows tell_run, with a number that a primary shares with its standbys, and with no database that was made anew.
-tell_system() { [ -z "$1" ] || say "system=$1"; }
-# Follows these, with one line of the server's reply that says how far its data has come (position.h). It begins a new line itself.
-tell_position() { printf '\nposition=%s\n' "$1"; }
-# Comes in place of tell_run if the server has reached its limit for all users. A pooler may serve new clients all the same.
-tell_full() { [ -n "$other_port" ] || say 'slots=full'; }
+# A pooler may serve new clients although its server is full.
+tell_full() { [ -n "$other_port" ] || report slots full; }
 # tell_evidence CLIENT QUESTION END KEYS REPLY [USED LIMIT]: a check sets $evidence to a function that calls this for each question.
 # CLIENT is the end of the name of a function session_..., and its arguments. USED and LIMIT mark the numbers of connection
 # slots in a session's replies. As in tell_full, these do not count behind a pooler.
@@ -185,7 +190,7 @@ check_postgres() {
 	case $row in
 	wal_position:*,[0-9]*\|*)
 		position=${row%%,*} row=${row#*,}
-		tell_run "${row%|*}" && tell_system "${system%%"$newline"*}" && tell_position "$position" ;;
+		report run "${row%|*}" && report system "${system%%"$newline"*}" && report position "$position" ;;
 	esac
 	case ${row#*|} in
 	primary) passes ;;
@@ -242,7 +247,7 @@ check_patroni() {
 	esac
 	squeeze_json
 	# Patroni judges a restarted server itself, so the check tells no run.
-	case $said in *'"xlog":{'*) position=${said#*'"xlog":{'} && tell_position "${position%%\}*}" ;; esac
+	case $said in *'"xlog":{'*) position=${said#*'"xlog":{'} && report position "${position%%\}*}" ;; esac
 	# The status 200 only means that it has the leader lock. It may give that back without a promotion.
 	case $said in
 	*'"role":"primary"'*' status 200' | *'"role":"master"'*' status 200') passes ;;
@@ -364,7 +369,7 @@ ask_redis() {
 	ask_cli "$set_user" "$set_password" '' -h "$host" -p "$port" info
 	evidence=redis_evidence
 	field run_id
-	tell_run "$value"
+	report run "$value"
 	field loading
 	[ "$value" != 1 ] || broken 'Redis is loading its data'
 	field role
@@ -386,7 +391,7 @@ redis_passes() {
 	field connected_slaves
 	replicas=${value:-0}
 	field aof_enabled
-	[ "$value" != 0 ] || [ "$replicas" = 0 ] || [ -z "$primary" ] || say 'durable=no'
+	[ "$value" != 0 ] || [ "$replicas" = 0 ] || [ -z "$primary" ] || report durable no
 	passes
 }
 
@@ -614,7 +619,7 @@ check_mysql() {
 		from /*M! information_schema.global_status */ /*!80022 performance_schema.global_status */
 		where variable_name in ('Uptime', 'Innodb_lsn_flushed', 'Innodb_redo_log_checkpoint_lsn');
 		/*M! show all slaves status */ /*!80022 show replica status */; $member_role"
-	case $said in *' started: '*) value=${said#* started: } && tell_run "${value%% *}" && tell_position "$value" ;; esac
+	case $said in *' started: '*) value=${said#* started: } && report run "${value%% *}" && report position "$value" ;; esac
 	# Only administrators get in, as this check may be. The name with `primary` still has to know its standbys.
 	if has offline_mode ON && { [ -z "$primary" ] || has read_only OFF; }; then
 		broken 'it refuses applications; to end that: set global offline_mode = off'

@@ -78,7 +78,7 @@ enum slot_use evidence_read_slots(const struct evidence_question *q, const char 
 	return used == limit ? SLOTS_FULL : SLOTS_OVERFULL;
 }
 
-static bool add_question(struct evidence *e, const char *const fields[N_FIELDS])
+static bool add_question(struct session_evidence *e, const char *const fields[N_FIELDS])
 {
 	uint64_t digest = digest_values(fields[FIELD_REPLY], fields[FIELD_KEYS]);
 
@@ -94,9 +94,9 @@ static bool add_question(struct evidence *e, const char *const fields[N_FIELDS])
 	return true;
 }
 
-struct evidence *evidence_parse(const char *output, size_t n, uint64_t input)
+struct session_evidence *evidence_parse(const char *output, size_t n, uint64_t input)
 {
-	struct evidence *e = xcalloc(1, sizeof(*e));
+	struct session_evidence *e = xcalloc(1, sizeof(*e));
 	const char *fields[N_FIELDS];
 	size_t n_fields = 0;
 
@@ -110,7 +110,7 @@ struct evidence *evidence_parse(const char *output, size_t n, uint64_t input)
 	return e->n > 0 && n_fields == 0 ? e : evidence_free(e);
 }
 
-struct evidence *evidence_free(struct evidence *e)
+struct session_evidence *evidence_free(struct session_evidence *e)
 {
 	for (size_t i = 0; e && i < e->n; i++) {
 		free(e->questions[i].client);

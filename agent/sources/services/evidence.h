@@ -23,7 +23,7 @@ struct evidence_question {
 	uint64_t digest; /* The checksum of the values that the check has read. */
 };
 
-struct evidence {
+struct session_evidence {
 	uint64_t input; /* The digest of the struct database_input with which the check ran. */
 	size_t n;
 	struct evidence_question questions[EVIDENCE_QUESTIONS_MAX];
@@ -31,9 +31,9 @@ struct evidence {
 
 /* Reads what tell_evidence() of database.sh has printed. A NUL must follow the `n` bytes. Returns NULL if they have no
  * evidence, or a reply without any value. */
-struct evidence *evidence_parse(const char *output, size_t n, uint64_t input);
+struct session_evidence *evidence_parse(const char *output, size_t n, uint64_t input);
 /* Takes NULL, and returns NULL. */
-struct evidence *evidence_free(struct evidence *e);
+struct session_evidence *evidence_free(struct session_evidence *e);
 
 /* Returns whether a reply to the question has the same values as the one that the check has read. */
 bool evidence_is_confirmed(const struct evidence_question *q, const char *reply);

@@ -11,9 +11,7 @@
  * A service whose lease has ended is OFFERED_STOPPING. So a program that is away costs running services nothing.
  * readiness/news.h and offering.c have the rules for a node whose vipd is away.
  */
-#include "agent/base/util.h"
-#include "agent/readiness/ports/listeners.h"
-#include "agent/sources/services/service.h"
+#include "agent/sources/services/instances.h"
 
 /* How often to call leases_check() while leases_are_watched(). A new dockerd needs several times as long from the end of
  * the last container until another one listens. */
@@ -21,13 +19,8 @@
 /* The end of each message that says why a backend has lost its lease. */
 #define LEASES_DOUBT "its port may be another service's"
 
-/* Takes over what is known of the leases in `before`, finds the processes of new containers, and takes each service out
- * whose lease has ended. */
-void leases_update(struct offered_list *l, const struct offered_list *before);
-
 /* Returns whether a lease depends on a process that only leases_check() looks at. */
-bool leases_are_watched(const struct offered_list *l);
-/* These note the processes that have ended, and the ports that have opened or closed. They return true if that calls for
- * leases_update(). */
-bool leases_check(struct offered_list *l);
-bool leases_follow_ports(struct offered_list *l, const struct listeners *ports);
+bool leases_are_watched(const struct instances *all);
+/* Tells the instances which processes their containers have, and which of the watched ones have ended. Returns whether
+ * that has ended or renewed a lease. */
+bool leases_check(const struct instances *all);

@@ -32,10 +32,12 @@ struct own_services {
 	void *userdata;
 	const struct hosts *hosts;
 	struct programs programs;
-	/* The services from files; those from Nomad, Consul and Docker; and both together, with the names that their
-	 * owners reserve. */
-	struct offered_list list, tagged, all;
+	struct instances instances;
+	/* The last reading of the files, and what is derived from the instances, with the names that their owners
+	 * reserve. */
+	struct offered_list files, all;
 	bool known, awaits_tagged;
+	bool has_stored_units; /* `saved` was loaded, and the files have not been read yet. */
 	struct checks *checks;
 	struct units *units;
 	struct mistakes mistakes;
@@ -56,9 +58,13 @@ static const struct state_format own_format = {.head = FORMAT,
 
 static void save(struct own_services *o)
 {
-	AUTO_FREE char *services = offered_to_state(&o->all), *units = units_to_state(o->units);
-	AUTO_FREE char *text = xasprintf("boot %s\n%s%s", boot_id(), services, units);
+	AUTO_FREE char *services = offered_to_state(&o->all), *text = NULL;
+	size_t n;
+	FILE *f = xopen_memstream(&text, &n);
 
+	fprintf(f, "boot %s\n%s", boot_id(), services);
+	units_to_state(&o->instances, f);
+	fclose(f);
 	if (o->saved ? strcmp(o->saved, text) == 0 : o->all.n == 0)
 		return;
 	state_file_save(o->file, xstrdup(text));
@@ -83,29 +89,6 @@ static bool tags_still_hold(const struct programs *p, const struct offered *o, b
 	return false;
 }
 
-/* Restores one service from the state file. After a reboot its check results are dropped, because the server may have
- * come back in another role, such as a replica. */
-static void restore(struct own_services *o, struct offered service, bool rebooted)
-{
-	if (service.owner && !tags_still_hold(&o->programs, &service, rebooted))
-		return;
-	if (service.words.old && !service.words.replaced &&
-		(service.state == OFFERED_FAILS || service.state == OFFERED_NEVER_PASSED))
-		service.standby_socket = OFFERED_SOME_SOCKET;
-	if (rebooted && (service.check || service.state == OFFERED_PASSES ||
-				service.state == OFFERED_FAILS)) {
-		service.state = OFFERED_UNTRIED;
-		service.listener = service.standby_socket = 0;
-		service.words = (struct primary_words){.behind = service.words.behind,
-			.copied = service.words.copied,
-			.data = service.words.data,
-			.replaced = service.words.replaced,
-			.old = service.words.old && service.words.replaced};
-	}
-	service.lease.unheard = true;
-	(void)offered_add_copy(service.owner ? &o->tagged : &o->list, &service);
-}
-
 static void load(struct own_services *o, const char *path)
 {
 	AUTO_FREE char *boot = xasprintf("boot %s\n", boot_id());
@@ -121,69 +104,36 @@ static void load(struct own_services *o, const char *path)
 		return;
 	}
 	offered_from_state(&o->all, o->saved);
-	units_from_state(o->units, o->saved);
-	o->known = true;
+	o->known = o->has_stored_units = true;
 	rebooted = strncmp(o->saved, boot, strlen(boot)) != 0;
 	for (size_t i = 0; i < o->all.n; i++) {
-		struct offered *service = &o->all.list[i];
+		const struct offered *service = &o->all.list[i];
+		struct instance *in;
 
-		restore(o, *service, rebooted);
-		service->awaits_first_pass = rebooted;
-		if (rebooted)
-			memset(service->targets, 0, sizeof(service->targets));
-	}
-}
-
-/* ---- files and tags together ---- */
-
-static bool is_same(const struct offered *a, const struct offered *b)
-{
-	return a->port == b->port && a->protocol == b->protocol && strcmp(a->name, b->name) == 0 &&
-	       ip_addr_equal(&a->address, &b->address);
-}
-
-/* Copies what is known of a service's port from the previous list. Its DNAT targets hold only while its container's
- * address and port stay. */
-static void carry_port(struct offered *fresh, const struct offered_list *before)
-{
-	memset(fresh->targets, 0, sizeof(fresh->targets));
-	fresh->listens_only6 = false;
-	fresh->awaits_first_pass = fresh->owner && (fresh->state == OFFERED_UNTRIED ||
-							   fresh->state == OFFERED_NEVER_PASSED);
-	for (size_t i = 0; i < before->n; i++) {
-		const struct offered *old = &before->list[i];
-
-		if (!is_same(old, fresh))
+		if (service->owner && !tags_still_hold(&o->programs, service, rebooted))
 			continue;
-		fresh->listens_only6 = old->listens_only6;
-		fresh->awaits_first_pass &= old->awaits_first_pass;
-		if (old->state != OFFERED_CRASHED)
-			fresh->port_state = old->port_state;
-		if (container_port_equal(&old->container, &fresh->container))
-			memcpy(fresh->targets, old->targets, sizeof(old->targets));
+		in = instances_add_stored(&o->instances, service);
+		if (rebooted)
+			(void)instances_deliver(in, (struct instance_event){ON_BOOT});
+		if (!service->owner)
+			(void)offered_add_copy(&o->files, &in->wanted);
 	}
 }
 
-static void gather(struct own_services *o)
+/* ---- deriving the list ---- */
+
+static void derive(struct own_services *o)
 {
-	struct offered_list all = {.address = o->list.address,
-		.address6 = o->list.address6,
-		.is_address6_spare = o->list.is_address6_spare};
+	struct offered_list all = {.address = o->files.address,
+		.address6 = o->files.address6,
+		.is_address6_spare = o->files.is_address6_spare};
 	struct claims_others others;
 	AUTO_FREE const struct offered_list **lists = hosts_lists(o->hosts, &others.n);
 	uint64_t now = (uint64_t)time(NULL), ends;
 
 	others.lists = lists;
-	memcpy(all.zone, o->list.zone, sizeof(all.zone));
-	for (size_t i = 0; i < o->list.n; i++)
-		(void)offered_add_copy(&all, &o->list.list[i]);
-	for (size_t i = 0; i < o->tagged.n; i++)
-		(void)offered_add_copy(&all, &o->tagged.list[i]);
-	for (size_t i = 0; i < all.n; i++)
-		carry_port(&all.list[i], &o->all);
-	leases_update(&all, &o->all);
-	timer_at(o->check_leases,
-		leases_are_watched(&all) ? now_ns() + LEASES_CHECK_EVERY : UINT64_MAX);
+	memcpy(all.zone, o->files.zone, sizeof(all.zone));
+	instances_tell(&o->instances, &all);
 	offered_set_backups(&all);
 	ends = claims_update(&all, &o->all, &others, now);
 	timer_at(o->claim_ends, ends ? now_ns() + (ends - now) * NSEC_PER_SEC : UINT64_MAX);
@@ -191,166 +141,92 @@ static void gather(struct own_services *o)
 	o->all = all;
 }
 
-/* ---- checks ---- */
-
-/* Copies check results from the previous list. A result holds until there is a new one, even if the check was edited. A
- * service that gets its first check stays in use meanwhile, unless the check must first show that it is a database's
- * primary. */
-static void carry_results(struct offered_list *fresh, const struct offered_list *before)
-{
-	for (size_t i = 0; i < fresh->n; i++) {
-		struct offered *o = &fresh->list[i];
-
-		for (size_t k = 0; o->check && k < before->n; k++) {
-			const struct offered *old = &before->list[k];
-
-			if (!old->check && old->state != OFFERED_CRASHED && !o->options.primary &&
-				is_same(old, o))
-				o->state = OFFERED_PASSES;
-			if (!old->check || !is_same(old, o))
-				continue;
-			o->state = old->state;
-			o->listener = old->listener;
-			if (o->options.primary) {
-				o->standby_socket = old->standby_socket;
-				o->words = old->words;
-			}
-		}
-	}
-}
-
-static void on_checked(void *userdata)
+static void tell(void *userdata)
 {
 	struct own_services *o = userdata;
-	size_t n, at = 0;
-	AUTO_FREE struct check_result *results = checks_list(o->checks, &n);
-	bool all_tried = true;
 
-	/* `results` has one element for each service with a check, in the order of o->list. */
-	for (size_t i = 0; i < o->list.n && at < n; i++) {
-		struct offered *service = &o->list.list[i];
-
-		if (!service->check)
-			continue;
-		/* `shaky` tells other nodes that a database primary may be failing. A slow check sets it only while the
-		 * VIP leads to this server (`holds`). So a slow server can get the VIP, but loses it to a newly
-		 * promoted one. */
-		service->slow = results[at].slow;
-		service->words.shaky =
-			service->options.primary &&
-			(results[at].shaky || (service->slow && service->words.holds));
-		service->words.standby = service->options.primary && results[at].standby;
-		service->words.system_id = service->options.primary ? results[at].system_id : 0;
-		service->words.start = results[at].start;
-		service->listener = results[at].listener;
-		service->sick = results[at].sick;
-		service->state = results[at++].last;
-		all_tried &= service->state != OFFERED_UNTRIED;
-	}
-	gather(o);
-	units_follow(o->units);
-	o->known |= all_tried && !o->awaits_tagged;
+	(void)leases_check(&o->instances);
+	timer_at(o->check_leases,
+		leases_are_watched(&o->instances) ? now_ns() + LEASES_CHECK_EVERY : UINT64_MAX);
+	(void)units_follow(o->units);
+	derive(o);
+	o->known |= checks_are_tried(o->checks) && !o->awaits_tagged;
 	if (o->known)
 		save(o);
 	o->changed(o->userdata);
 }
 
-void own_services_set_primary(
-	struct own_services *o, size_t i, const struct primary_words *now, uint64_t standby_socket)
-{
-	struct offered *service = &o->list.list[i];
-	struct primary_words *w = &service->words;
+/* ---- events ---- */
 
-	if (!w->old && w->holds == now->holds && w->replaced == now->replaced &&
-		w->behind == now->behind && w->astray == now->astray &&
-		w->unclear == now->unclear && w->full == now->full &&
-		w->detached == now->detached && w->data == now->data &&
-		primary_copy_equal(&w->copied, &now->copied) &&
-		service->standby_socket == standby_socket)
-		return;
-	*w = *now;
-	service->standby_socket = standby_socket;
-	on_checked(o);
+void own_services_deliver(struct own_services *o, struct instance *in, struct instance_event e)
+{
+	if (instances_deliver(in, e) & EFFECT_TELL)
+		tell(o);
 }
 
 void own_services_set_tagged(
 	struct own_services *o, const struct offered_list *const *lists, size_t n)
 {
-	offered_done(&o->tagged);
+	CLEANUP(offered_done) struct offered_list tagged = {0};
+	struct instances ended;
+
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < lists[i]->n; k++)
-			(void)offered_add_copy(&o->tagged, &lists[i]->list[k]);
+			(void)offered_add_copy(&tagged, &lists[i]->list[k]);
+	ended = instances_read(&o->instances, &tagged, true);
+	instances_done(&ended);
 	o->awaits_tagged = false;
-	on_checked(o);
+	tell(o);
 }
 
-/* Returns whether the service listens at the node's spare IPv6 address alone. Without news, the last answer holds. */
-static bool listens_only6(
-	const struct offered_list *node, const struct offered *o, const struct listeners *ports)
+static unsigned int deliver_ports(const struct own_services *o, struct instance *in,
+	const struct listeners *ports, const struct target_finder *finder)
 {
-	const struct listener *four, *six;
+	struct ports_seen seen = {.has_ipv4 = o->files.address.family,
+		.is_ipv6_spare = o->files.is_address6_spare,
+		.count_for_checks = o->config->check_listening};
+	struct service_key targets[2];
 
-	if (!node->is_address6_spare || o->options.elsewhere)
-		return false;
-	four = listeners_find(ports, &(struct service_key){node->address, o->port, o->protocol});
-	six = listeners_find(ports, &(struct service_key){node->address6, o->port, o->protocol});
-	if (!four || !six)
-		return o->listens_only6;
-	return four->state == LISTENING_NO && six->state != LISTENING_NO;
-}
-
-/* Notes whether the service's port is open at any of the node's addresses. Without news, the last answer holds. */
-static void note_port(
-	const struct offered_list *node, struct offered *o, const struct listeners *ports)
-{
-	for (size_t six = 0; six < 2 && !o->options.elsewhere; six++) {
-		const struct service_key key = {
-			six ? node->address6 : node->address, o->port, o->protocol};
+	for (size_t six = 0; six < 2; six++) {
+		const struct service_key key = {six ? o->files.address6 : o->files.address,
+			in->wanted.port, in->wanted.protocol};
 		const struct listener *found = listeners_find(ports, &key);
 
-		if (!found)
-			continue;
-		o->port_state =
-			found->state == LISTENING_NO ? OFFERED_PORT_CLOSED : OFFERED_PORT_OPEN;
-		if (o->port_state == OFFERED_PORT_OPEN)
-			return;
+		if (found)
+			seen.at[six] = found->state == LISTENING_NO ? SEEN_CLOSED : SEEN_OPEN;
+		if (finder->find(finder->userdata, &key, &targets[six]))
+			seen.targets[six] = &targets[six];
 	}
+	return instances_deliver(in, (struct instance_event){ON_PORTS, .ports = seen});
 }
 
 void own_services_follow_ports(
 	struct own_services *o, const struct listeners *ports, const struct target_finder *finder)
 {
-	bool changed = leases_follow_ports(&o->all, ports);
+	bool has_changed = false;
 
-	for (size_t i = 0; i < o->all.n; i++) {
-		struct offered *service = &o->all.list[i];
-		bool only6 = listens_only6(&o->all, service, ports);
+	EACH_INSTANCE (in, &o->instances)
+		if (!in->wanted.options.elsewhere) {
+			unsigned int effects = deliver_ports(o, in, ports, finder);
 
-		changed |= only6 != service->listens_only6;
-		service->listens_only6 = only6;
-		note_port(&o->all, service, ports);
-		for (size_t six = 0; six < 2 && !service->options.elsewhere; six++) {
-			const struct service_key port = {six ? o->all.address6 : o->all.address,
-				service->port, service->protocol};
-			struct service_key target;
-
-			if (!finder->find(finder->userdata, &port, &target) ||
-				service_key_equal(&target, &service->targets[six]))
-				continue;
-			service->targets[six] = target;
-			changed = true;
+			checks_follow(o->checks, in, effects);
+			has_changed |= effects & EFFECT_TELL;
 		}
-	}
-	if (changed)
-		on_checked(o);
-	else
-		units_follow(o->units);
-	checks_follow_ports(o->checks, o->config->check_listening ? ports : NULL);
+	if (has_changed || units_follow(o->units))
+		tell(o);
+}
+
+static void on_units(void *userdata)
+{
+	struct own_services *o = userdata;
+
+	checks_set(o->checks, &o->instances, &o->files);
+	tell(o);
 }
 
 static int on_claim_ends(sd_event_source *source, uint64_t usec, void *userdata)
 {
-	on_checked(userdata);
+	tell(userdata);
 	return 0;
 }
 
@@ -358,9 +234,9 @@ static int on_check_leases(sd_event_source *source, uint64_t usec, void *userdat
 {
 	struct own_services *o = userdata;
 
-	if (leases_check(&o->all))
-		on_checked(o);
-	else
+	if (leases_check(&o->instances))
+		tell(o);
+	else if (leases_are_watched(&o->instances))
 		timer_at(o->check_leases, now_ns() + LEASES_CHECK_EVERY);
 	return 0;
 }
@@ -424,16 +300,17 @@ static void log_news(
 	for (size_t i = 0; i < m->n_remarks; i++)
 		if (!has_remark(&o->mistakes, m->remarks[i]))
 			log_notice("%s", m->remarks[i]);
-	if (fresh->n != o->list.n)
+	if (fresh->n != o->files.n)
 		log_notice("services: this node offers %zu", fresh->n);
 }
 
 void own_services_update(struct own_services *o)
 {
-	const struct offered_file how = {.before = &o->list, .is_host = is_host, .userdata = o};
+	const struct offered_file how = {.before = &o->files, .is_host = is_host, .userdata = o};
 	struct offered_list fresh = {.address = o->node->address,
 		.address6 = o->config->ipv6 ? o->node->address6 : (struct ip_addr){0},
 		.is_address6_spare = o->config->ipv6 && o->node->is_address6_spare};
+	struct instances ended;
 	struct mistakes mistakes = {0};
 
 	snprintf(fresh.zone, sizeof(fresh.zone), "%s", o->config->node_zone);
@@ -442,28 +319,24 @@ void own_services_update(struct own_services *o)
 	o->links_read = service_files_links(o->config);
 	timer_at(o->look, now_ns() + LINKS_INTERVAL);
 	service_files_read(o->config, &how, &fresh, &mistakes);
-	units_apply(o->units, &fresh);
-	carry_results(&fresh, &o->list);
 	log_news(o, &fresh, &mistakes);
-	offered_done(&o->list);
+	offered_done(&o->files);
 	mistakes_done(&o->mistakes);
-	o->list = fresh;
+	o->files = fresh;
 	o->mistakes = mistakes;
-	checks_set(o->checks, &o->list);
-	on_checked(o);
+	ended = instances_read(&o->instances, &o->files, false);
+	if (o->has_stored_units)
+		units_from_state(&o->instances, o->saved);
+	o->has_stored_units = false;
+	checks_set(o->checks, &o->instances, &o->files);
+	instances_done(&ended); /* Only now does no check point to them. */
+	tell(o);
 }
 
 static int on_settled(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	own_services_update(userdata);
 	return 0;
-}
-
-static void on_units(void *userdata)
-{
-	struct own_services *o = userdata;
-
-	timer_at(o->settle, now_ns() + SETTLE);
 }
 
 static int on_look(sd_event_source *source, uint64_t usec, void *userdata)
@@ -496,6 +369,11 @@ static int on_inotify(sd_event_source *source, int fd, uint32_t events, void *us
 const struct offered_list *own_services_list(const struct own_services *o)
 {
 	return &o->all;
+}
+
+const struct instances *own_services_instances(const struct own_services *o)
+{
+	return &o->instances;
 }
 
 bool own_services_are_known(const struct own_services *o)
@@ -534,8 +412,8 @@ int own_services_new(sd_event *loop, const struct config *config, const struct n
 		.userdata = userdata,
 		.inotify = inotify,
 		.file = state_file_new(&own_format, path)};
-	o->checks = checks_new(loop, on_checked, o);
-	o->units = units_new(loop, &o->all, on_units, o);
+	o->checks = checks_new(loop, tell, o);
+	o->units = units_new(loop, &o->instances, on_units, o);
 	o->io = loop_watch(loop, inotify, on_inotify, o);
 	o->settle = loop_timer(loop, on_settled, o);
 	o->look = loop_timer(loop, on_look, o);
@@ -562,8 +440,8 @@ struct own_services *own_services_free(struct own_services *o)
 	checks_free(o->checks);
 	units_free(o->units);
 	state_file_free(o->file);
-	offered_done(&o->list);
-	offered_done(&o->tagged);
+	instances_done(&o->instances);
+	offered_done(&o->files);
 	offered_done(&o->all);
 	mistakes_done(&o->mistakes);
 	free(o->saved);

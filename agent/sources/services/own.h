@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The services of this node: follows its files, runs their checks, and adds the services that tags offer. The file `own-services` in the state directory
- * keeps the last good version of each section and the last result of each check for the next vipd, and the tagged services.
- * Those end with a reboot if their program gives them new ports then.
+ * The services of this node. It follows the files, takes what tags offer, and connects the instances (instance.h) with
+ * their checks, leases and units. The file `own-services` in the state directory keeps for the next vipd the last good
+ * version of each section, the last result of each check, and the tagged services. Those end with a reboot if their
+ * program gives them new ports then.
  */
 #include <systemd/sd-event.h>
 
 #include "agent/cluster/cluster.h"
+#include "agent/readiness/ports/listeners.h"
 #include "agent/sources/services/checks.h"
 #include "agent/sources/services/files.h"
 #include "agent/sources/services/hosts.h"
@@ -28,11 +30,8 @@ void own_services_update(struct own_services *o);
 void own_services_set_tagged(
 	struct own_services *o, const struct offered_list *const *lists, size_t n);
 
-/* Stores what the rules for a database's primary (primary/rules.h) have found about service `i` of own_services_list().
- * That is kept over a restart of vipd. A reboot keeps only whether the server has missed writes, and whether it may not
- * become the primary. */
-void own_services_set_primary(
-	struct own_services *o, size_t i, const struct primary_words *now, uint64_t standby_socket);
+/* Delivers an event whose only effect can be EFFECT_TELL. */
+void own_services_deliver(struct own_services *o, struct instance *in, struct instance_event e);
 
 struct target_finder {
 	/* Sets *ret to where a DNAT rule leads from a port of this node, or to zeros if no rule does. Returns false if
@@ -48,6 +47,7 @@ void own_services_follow_ports(
 /* Returns this node's services with the states of their checks; those from files come first. The list is valid until
  * the next change. */
 const struct offered_list *own_services_list(const struct own_services *o);
+const struct instances *own_services_instances(const struct own_services *o);
 /* Returns whether the list is complete. After a start without the state file, vipd does not know which checks passed
  * before. The result is then false until each check has run once and the tagged services are set. */
 bool own_services_are_known(const struct own_services *o);

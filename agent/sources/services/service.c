@@ -28,7 +28,7 @@
 /* In the state. */
 #define IF_PRIMARY_LINE "backup if primary"
 
-static void free_texts(struct offered *o)
+void offered_free_texts(struct offered *o)
 {
 	free(o->check);
 	free(o->owner);
@@ -43,7 +43,7 @@ static void free_texts(struct offered *o)
 void offered_drop_services(struct offered_list *l)
 {
 	for (size_t i = 0; i < l->n; i++)
-		free_texts(&l->list[i]);
+		offered_free_texts(&l->list[i]);
 	free(STEAL(l->list));
 	l->n = l->n_mistaken = 0;
 }
@@ -111,7 +111,7 @@ static char *copy_text(const char *text)
 	return text ? xstrdup(text) : NULL;
 }
 
-bool offered_add_copy(struct offered_list *l, const struct offered *o)
+struct offered offered_copy(const struct offered *o)
 {
 	struct offered copy = *o;
 
@@ -123,18 +123,17 @@ bool offered_add_copy(struct offered_list *l, const struct offered *o)
 	copy.fix = copy_text(o->fix);
 	copy.problem = copy_text(o->problem);
 	copy.unit = copy_text(o->unit);
-	if (offered_add(l, &copy))
-		return true;
-	free_texts(&copy);
-	return false;
+	return copy;
 }
 
-void offered_remove(struct offered_list *l, size_t i)
+bool offered_add_copy(struct offered_list *l, const struct offered *o)
 {
-	l->n_text -= count_bytes(&l->list[i]);
-	l->n_mistaken -= l->list[i].state == OFFERED_MISTAKEN;
-	free_texts(&l->list[i]);
-	ARRAY_REMOVE(l->list, l->n, i);
+	struct offered copy = offered_copy(o);
+
+	if (offered_add(l, &copy))
+		return true;
+	offered_free_texts(&copy);
+	return false;
 }
 
 struct offered offered_after_crash(const struct offered *o, const char *why)
@@ -772,8 +771,8 @@ static void write_lease(FILE *f, const struct lease *lease, bool own)
 {
 	fprintf(f, "lease %s\n", lease_terms[lease->term]);
 	if (own)
-		fprintf(f, "process %d %" PRIu64 " %d\n", lease->seen.process.pid,
-			lease->seen.process.started, lease->seen.ended);
+		fprintf(f, "process %d %" PRIu64 " %d\n", lease->process.pid,
+			lease->process.started, lease->ended);
 }
 
 static void write_tagged(FILE *f, const struct offered *o)
@@ -1012,7 +1011,8 @@ static bool take_process(struct offered *o, const char *line)
 
 	if (sscanf(line, "process %9d %" SCNu64 " %1d", &p.pid, &p.started, &ended) != 3)
 		return false;
-	o->lease.seen = (struct lease_seen){.process = p, .ended = ended};
+	o->lease.process = p;
+	o->lease.ended = ended;
 	return true;
 }
 

@@ -125,18 +125,15 @@ struct lease {
 	char container[LEASE_ID_MAX + 1];
 	int told_pid;
 	bool unheard; /* The program does not confirm the service now, so this is its last word. */
-	/* What vipd has found out itself. */
-	struct lease_seen {
-		struct process process;
-		enum { LEASE_PORT_NEW, LEASE_PORT_OPEN, LEASE_PORT_CLOSED } port;
-		bool process_ended;
-		bool ended; /* The service gets no connections. */
-	} seen;
+	/* What vipd has found out itself, for the state file. */
+	struct process process;
+	bool ended; /* The service gets no connections. */
 };
 
 /* In place of offered.standby_socket: an earlier release took the server for a standby, and did not note its socket. */
 #define OFFERED_SOME_SOCKET UINT64_MAX
 
+/* One service, as a file, a tag, a document or the state file tells it. This node's own have a record (instance.h). */
 struct offered {
 	char name[SERVICE_NAME_MAX + 1]; /* the section's */
 	char vip[SERVICE_VIP_MAX + 1];   /* as a VIP label's value: "redis:6379" */
@@ -168,12 +165,8 @@ struct offered {
 	unsigned int line;
 	char *unit;     /* The systemd unit that has offered it, or NULL. Owned by the list. */
 	uint64_t stamp; /* With `unit`: a number that changes each time that the unit offers it. */
-	/* With `owner`: the instance's checks have not passed since it appeared, or since the host booted. This is
-	 * not stored. */
-	bool awaits_first_pass;
-	enum { OFFERED_PORT_UNKNOWN, OFFERED_PORT_OPEN, OFFERED_PORT_CLOSED } port_state;
 	bool unclear; /* its pass only holds (sources/local/holds.h), and its check may have failed */
-	bool slow;    /* as in struct check_result */
+	bool slow;    /* as in struct checked */
 	bool kept;   /* its section has a mistake, and this is the last good version */
 	char *check; /* NULL: none. Owned by the list. */
 	struct check_port check_port;
@@ -216,8 +209,9 @@ void offered_drop_services(struct offered_list *l);
 bool offered_add(struct offered_list *l, const struct offered *o);
 /* The same, but it copies the texts. */
 bool offered_add_copy(struct offered_list *l, const struct offered *o);
-/* Frees service `i`, and closes the gap. */
-void offered_remove(struct offered_list *l, size_t i);
+/* Returns a copy that has texts of its own. */
+struct offered offered_copy(const struct offered *o);
+void offered_free_texts(struct offered *o);
 /* Returns what remains of a service after a crash: no check, options or lease. The texts still belong to `o` and `why`. */
 struct offered offered_after_crash(const struct offered *o, const char *why);
 /* Whether both want the same name or address, port and protocol, however these are spelled. */

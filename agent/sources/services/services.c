@@ -233,26 +233,26 @@ static void on_compared(void *userdata)
 
 struct check_result *services_checks(const struct services *s, size_t *ret_n)
 {
-	const struct offered_list *own = own_services_list(s->own);
+	const struct instances *own = own_services_instances(s->own);
 	struct check_result *list = checks_list(own_services_checks(s->own), ret_n);
 
 	list = xrealloc(list, *ret_n + own->n + 1, sizeof(*list));
-	for (size_t i = 0; i < own->n; i++) {
-		const struct offered *o = &own->list[i];
+	EACH_INSTANCE (in, own) {
+		const struct offered *o = &in->wanted;
 
 		/* The report of the ports must tell of `awaits_first_pass`, too. Other nodes may still have a pass from
 		 * before a reboot in their tables, and a report takes effect sooner than a new table. */
-		if (!o->owner || (o->state != OFFERED_FAILS && !o->unclear && !o->lease.seen.ended &&
-					 !o->awaits_first_pass))
+		if (!o->owner ||
+			(o->state != OFFERED_FAILS && !o->unclear && !in->lease.ended && !in->awaits_first_pass))
 			continue;
 		list[*ret_n] = (struct check_result){.protocol = o->protocol,
 			.port = o->port,
 			.state = o->unclear ? CHECK_HEALTHY : CHECK_UNHEALTHY,
-			.last = o->state,
+			.last = in->lease.ended ? OFFERED_STOPPING : o->state,
 			.unclear = o->unclear,
-			.problem = o->unclear || o->awaits_first_pass ? NULL : "timed out"};
+			.problem = o->unclear || in->awaits_first_pass ? NULL : "timed out"};
 		/* A service that is only stopping would keep its UDP flows, and the session cookies of a pool. */
-		if (o->lease.seen.ended) {
+		if (in->lease.ended) {
 			list[*ret_n].state = CHECK_UNHEALTHY;
 			list[*ret_n].problem = list[*ret_n].gist =
 				"it has ended while vipd cannot ask its runtime, so " LEASES_DOUBT;
@@ -340,15 +340,14 @@ const struct offered_list *services_own(const struct services *s)
 	return own_services_list(s->own);
 }
 
-void services_set_primary(
-	struct services *s, size_t i, const struct primary_words *now, uint64_t standby_socket)
+const struct instances *services_instances(const struct services *s)
 {
-	own_services_set_primary(s->own, i, now, standby_socket);
+	return own_services_instances(s->own);
 }
 
-const struct check_attempt *services_last_attempt(const struct services *s, const struct offered *o)
+void services_deliver(struct services *s, struct instance *in, struct instance_event e)
 {
-	return checks_last_attempt(own_services_checks(s->own), o);
+	own_services_deliver(s->own, in, e);
 }
 
 void services_set_tagged(struct services *s, const struct offered_list *const *lists, size_t n)

@@ -43,10 +43,9 @@ void services_follow_ports(
 
 /* Valid until the loop goes on, or one of them changes. */
 const struct offered_list *services_own(const struct services *s);
-/* As own_services_set_primary() and checks_last_attempt(). */
-void services_set_primary(
-	struct services *s, size_t i, const struct primary_words *now, uint64_t standby_socket);
-const struct check_attempt *services_last_attempt(const struct services *s, const struct offered *o);
+const struct instances *services_instances(const struct services *s);
+/* As own_services_deliver(). */
+void services_deliver(struct services *s, struct instance *in, struct instance_event e);
 
 /* See hosts_serve_vip(). */
 bool services_others_serve_vip(const struct services *s, const struct offered *o);

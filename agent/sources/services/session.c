@@ -42,7 +42,7 @@ struct client {
 
 struct session_member {
 	struct session *session;
-	struct evidence *evidence;
+	struct session_evidence *evidence;
 	void *userdata;
 };
 
@@ -92,7 +92,7 @@ static void doubt(struct session *s, const char *why)
 	}
 }
 
-static bool has_same_values(const struct session *s, const struct evidence *e)
+static bool has_same_values(const struct session *s, const struct session_evidence *e)
 {
 	for (size_t i = 0; i < e->n; i++) {
 		const struct client *c = find_client(s, e->questions[i].client);
@@ -268,7 +268,7 @@ static bool add_client(struct session *s, const struct evidence_question *q)
 	return started;
 }
 
-static bool add_clients(struct session *s, const struct evidence *e)
+static bool add_clients(struct session *s, const struct session_evidence *e)
 {
 	for (size_t i = 0; i < e->n; i++)
 		if (!find_client(s, e->questions[i].client) && !add_client(s, &e->questions[i]))
@@ -304,7 +304,7 @@ static bool has_stalled(const struct session *s)
 	return awaits_reply(s) && now_ns() >= s->asked + STALLED_AFTER;
 }
 
-void session_set_evidence(struct session_member *m, struct evidence *e)
+void session_set_evidence(struct session_member *m, struct session_evidence *e)
 {
 	if (!m) {
 		evidence_free(e);

@@ -51,4 +51,4 @@ struct session_member *session_leave(struct session_member *m);
 
 /* Takes over the evidence of the member's last attempt. With NULL the session logs out, so that it never takes the last
  * connection slot from a check. Without a member, it only frees the evidence. */
-void session_set_evidence(struct session_member *m, struct evidence *e);
+void session_set_evidence(struct session_member *m, struct session_evidence *e);

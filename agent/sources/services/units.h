@@ -8,27 +8,25 @@
  * A unit that is stopped while it starts runs no ExecStop either. So vipd also asks after each offer, until the unit has
  * started. If it was stopped instead, and its ExecStop would have withdrawn the offer, the offer goes.
  *
- * vipd cannot change the file, so it remembers all that by the file's stamp. The next offer of the unit has another
+ * vipd cannot change the file, so the instance remembers all that until the unit's next offer changes the file's
  * stamp. The offer of a primary never counts as crashed: its check tells which server is there, and its record must not
  * be lost.
  */
 #include <systemd/sd-event.h>
 
-#include "agent/sources/services/service.h"
+#include "agent/sources/services/instances.h"
 
 struct units;
 
-/* `own` is this node's list, and must outlive the result. changed() asks the caller to read the files again. */
-struct units *units_new(sd_event *loop, const struct offered_list *own,
+/* `all` must outlive the result. changed() is called when an offer has crashed or gone. */
+struct units *units_new(sd_event *loop, const struct instances *all,
 	void (*changed)(void *userdata), void *userdata);
 struct units *units_free(struct units *u); /* takes NULL; returns NULL */
 
-/* Marks the crashed services in a list that was just read from the files, and removes the replaced ones. */
-void units_apply(struct units *u, struct offered_list *files);
-/* Call this when the node's list, a check's result or a port has changed. */
-void units_follow(struct units *u);
+/* Call this when an instance has changed. Returns whether a crashed offer has gone, because another one works. */
+bool units_follow(struct units *u);
 
-/* What must survive a restart of vipd, as lines "unit STAMP crashed|replaced". Caller frees. */
-char *units_to_state(const struct units *u);
-/* Takes these lines from a text, and skips all others. */
-void units_from_state(struct units *u, const char *text);
+/* Writes what must survive a restart of vipd, as lines "unit STAMP crashed|replaced". */
+void units_to_state(const struct instances *all, FILE *f);
+/* Takes these lines from a text, and skips all others. Call it after a reading, which tells the stamps. */
+void units_from_state(const struct instances *all, const char *text);
