@@ -343,7 +343,7 @@ static void note_position(struct world *w, int server)
 {
 	struct history *own = &w->promises->servers[server];
 	const struct host *h = &w->hosts[server];
-	uint64_t position = h->watch.last.position.stored;
+	uint64_t position = h->server.watch.last.position.stored;
 
 	if (only_holder(&h->news) != server || !w->promises->nodes[server].informed)
 		return;
@@ -357,8 +357,8 @@ static void note_position(struct world *w, int server)
 		return;
 	}
 	own->seen = position;
-	if (own->had_run != h->watch.last.run) {
-		own->had_run = h->watch.last.run;
+	if (own->had_run != h->server.watch.last.run) {
+		own->had_run = h->server.watch.last.run;
 		own->had = position;
 	} else if (own->sampled && w->now < own->sampled_at + SAFE_AFTER) {
 		return;
@@ -380,7 +380,7 @@ void promises_resigned(struct world *w, int server)
 {
 	struct host *h = &w->hosts[server];
 
-	if (only_holder(&h->news) != server && h->watch.last.answer != ANSWER_PASSES)
+	if (only_holder(&h->news) != server && h->server.watch.last.answer != ANSWER_PASSES)
 		return; /* A standby has given way in a tie. */
 	if (!may_bar(w, server, server))
 		promises_break(w, server, "4: a holder is barred although it has all its data");
@@ -401,7 +401,7 @@ void promises_before_step(struct world *w, int server)
 	if (own->checked_standby)
 		note_standby(w->promises, server);
 	note_position(w, server);
-	if (w->mode == MODE_ANY || h->watch.last.answer != ANSWER_PASSES)
+	if (w->mode == MODE_ANY || h->server.watch.last.answer != ANSWER_PASSES)
 		return;
 	note_served(w, server);
 	/* A node that has missed a move takes its own server for the holder, and so has nobody to wait for. */
@@ -412,7 +412,7 @@ void promises_before_step(struct world *w, int server)
 			(w->mode == MODE_BUILT_IN && last_turn(&h->news) &&
 				!holds(&h->news, server))))
 		own->doubted = true;
-	if (w->mode != MODE_ELECTED && h->watch.n_doubled >= PASSES_BESIDE)
+	if (w->mode != MODE_ELECTED && h->server.watch.n_doubled >= PASSES_BESIDE)
 		own->doubted = excuse(w, LIMIT_LONG_BESIDE, true);
 	if (own->seen_socket != own->socket && sees_a_pass(w, server))
 		/* Postpone this server's deadline for taking over. The current primary counts as healthy until its

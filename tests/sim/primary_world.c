@@ -6,8 +6,6 @@
 #include "agent/base/array.h"
 #include "primary_promises.h"
 
-/* A database server counts as unhealthy after this many failed health checks in a row. */
-#define CHECK_FAILURES 3
 #define RESTART_TAKES 2
 #define RECOVERY_TAKES (8 * SECOND)
 #define BOOT_TAKES (2 * SECOND)
@@ -30,6 +28,7 @@ static int draw(struct world *w, int n)
 
 static bool reaches(const struct world *w, int from, int to)
 {
+	/* NOLINTNEXTLINE(clang-analyzer-core.BitwiseShift): no node has a negative number */
 	return host_is_alive(&w->hosts[to]) && (w->side >> from & 1) == (w->side >> to & 1);
 }
 
@@ -173,6 +172,7 @@ static struct primary_server describe(struct host *h, int server, bool cut_off)
 	p->lapsed |= down && p->n_silent >= LEFT_AFTER;
 	return (struct primary_server){.id = h->servers[server].id,
 		.passes = p->result.passes && !p->closed && !p->lapsed,
+		.closed = p->closed,
 		.shaky = p->result.shaky,
 		.down = down,
 		.unknown = !p->known && !p->result.withdrawn,
@@ -252,44 +252,112 @@ static enum answer ask_database(const struct world *w, int server)
 	return w->mode == MODE_BUILT_IN ? ANSWER_DETACHED : ANSWER_STANDBY;
 }
 
-static struct primary_attempt run_check(struct world *w, int server)
+static nsec_t time_of(const struct world *w)
+{
+	return 3600 * NSEC_PER_SEC + (nsec_t)w->now * NSEC_PER_SEC / SECOND;
+}
+
+/* `ago` is for the beginning of an attempt that runs out of time. */
+static void deliver_at(struct world *w, int node, struct instance_event e, nsec_t ago)
+{
+	struct host *h = &w->hosts[node];
+	const unsigned int effects =
+		instance_take(h->instance, &e, (struct event_time){time_of(w) - ago});
+
+	h->must_tell |= effects & EFFECT_TELL;
+	if (effects & EFFECT_ASK)
+		h->check_at = w->now;
+}
+
+static void tell_instance(struct world *w, int node, struct instance_event e)
+{
+	deliver_at(w, node, e, 0);
+}
+
+static void read_files(struct world *w, int node, bool at_start)
+{
+	static const char *const checks[N_MODES] = {
+		"/built-in/postgres", "/built-in/patroni", "/bin/check", "/built-in/galera"};
+	struct host *h = &w->hosts[node];
+	const struct offered o = {"db", "db:5432", 5432, IPPROTO_TCP, .state = OFFERED_UNTRIED,
+		.options.primary = w->mode == MODE_ANY ? PRIMARY_ANY : PRIMARY_YES,
+		.check = (char *)checks[w->mode]};
+
+	h->must_tell = true;
+	h->check_at = w->now;
+	h->is_offered = !h->withdrawn;
+	if (h->withdrawn) { /* The next offer is a new service. */
+		h->passed_before = false;
+		instance_free(h->instance);
+		h->instance = instance_new();
+		return;
+	}
+	tell_instance(w, node, (struct instance_event){ON_READ, .offer = &o});
+	tell_instance(w, node, (struct instance_event){ON_SOCKET, .socket = h->db.socket});
+	tell_instance(w, node, (struct instance_event){ON_CHECK_SET, .at_start = at_start});
+}
+
+/* Returns the answer as the database has given it. */
+static enum answer run_check(struct world *w, int server)
 {
 	struct host *h = &w->hosts[server];
-	enum answer answer = ask_database(w, server);
-	bool holds = answer == ANSWER_UNSURE && h->passed_with == h->db.socket;
-	bool ok = answer == ANSWER_PASSES || (holds && !h->db.slow);
-	bool slow = holds && h->db.slow && w->mode != MODE_ANY;
-	uint64_t system_id = answer == ANSWER_BROKEN ? 0 : h->data.system_id;
-	struct primary_start start = h->result.start;
-	struct primary_attempt attempt = {answer, h->db.socket, w->mode != MODE_PLAIN,
-		h->passed_before, w->mode == MODE_ELECTED};
-	bool shaky;
+	const enum answer answer = ask_database(w, server);
+	const bool hangs = answer == ANSWER_UNSURE && h->db.slow;
+	struct attempt_result result = {
+		hangs ? ANSWER_BROKEN : answer, answer == ANSWER_PASSES ? nullptr : "no"};
 
-	if (answer == ANSWER_UNSURE)
-		system_id = h->result.system_id;
-	if (answer == ANSWER_PASSES && w->mode == MODE_BUILT_IN) {
-		attempt.run = h->db.socket;
-		attempt.position = h->data.position;
+	if (w->mode == MODE_BUILT_IN && (answer == ANSWER_PASSES || answer_is_standby(answer))) {
+		result.run = h->db.socket;
+		result.system_id = h->data.system_id;
 	}
-	if (attempt.run && attempt.run != start.run)
-		start = (struct primary_start){
-			attempt.run, attempt.position.stored, attempt.position.applied};
+	if (answer == ANSWER_PASSES)
+		result.position = h->data.position;
 	h->check_at = w->now + SECOND;
 	h->db.fails_once = false;
-	h->passed_with = ok || holds ? h->db.socket : 0;
-	attempt.passed_before = h->passed_before |= ok;
-	h->n_failed = ok ? 0 : answer_is_standby(answer) ? CHECK_FAILURES : h->n_failed + !slow;
-	shaky = slow || (!ok && h->n_failed < CHECK_FAILURES && h->result.passes);
-	shaky &= !h->withdrawn;
-	if (h->result.run != h->run || h->result.passes != (ok || shaky) ||
-		h->result.shaky != shaky || h->result.withdrawn != h->withdrawn ||
-		h->result.system_id != system_id || h->result.start.run != start.run) {
-		h->result = (struct result){h->result.serial + 1, h->run, ok || shaky, shaky,
-			h->withdrawn, system_id, start};
-		h->peers[server].result = h->result;
-		send_to_all(w, server);
-	}
-	return attempt;
+	h->passed_before |= answer == ANSWER_PASSES;
+	if (h->withdrawn)
+		return answer;
+	tell_instance(w, server, (struct instance_event){ON_SOCKET, .socket = h->db.socket});
+	deliver_at(w, server, (struct instance_event){ON_ASKED}, hangs ? ATTEMPT_LIMIT : 0);
+	tell_instance(w, server, (struct instance_event){ON_ANSWER, .answer = &result});
+	return answer;
+}
+
+static void tell_result(struct world *w, int server)
+{
+	struct host *h = &w->hosts[server];
+	char why[SERVICE_PROBLEM_MAX + 1];
+	struct offered o;
+
+	if (!h->must_tell)
+		return;
+	h->must_tell = false;
+	o = h->withdrawn ? (struct offered){} : instance_tell(h->instance, why);
+	h->result = (struct result){h->result.serial + 1, h->run, o.state == OFFERED_PASSES,
+		o.words.shaky, h->withdrawn, o.words.system_id, o.words.start};
+	h->peers[server].result = h->result;
+	send_to_all(w, server);
+}
+
+static void look_after_server(struct world *w, int server)
+{
+	struct host *h = &w->hosts[server];
+	const struct ports_seen ports = {
+		{h->db.socket ? SEEN_OPEN : SEEN_CLOSED}, .count_for_checks = true};
+	enum answer answer = ANSWER_UNASKED;
+
+	if (h->withdrawn == h->is_offered)
+		read_files(w, server, false);
+	tell_instance(w, server, (struct instance_event){ON_PORTS, .ports = ports});
+	if (w->now >= h->check_at)
+		answer = run_check(w, server);
+	tell_result(w, server);
+	look(w, server);
+	if (answer != ANSWER_UNASKED)
+		promises_checked(w, server, answer);
+	if (in_view(h, server))
+		own_server_watch(&h->server, h->instance, &h->record, &h->view, in_view(h, server),
+			time_of(w));
 }
 
 static void step_own(struct world *w, int server)
@@ -297,11 +365,17 @@ static void step_own(struct world *w, int server)
 	struct host *h = &w->hosts[server];
 	uint32_t term = primary_record_term(&h->record);
 	const struct service_key id = id_of(server);
-	bool held = primary_record_standing(&h->record, &id) == STANDING_HOLDS;
+	const struct primary_server *own = in_view(h, server);
+	const uint64_t wall = (uint64_t)w->now / SECOND;
+	bool held = primary_record_standing(&h->record, &id) == STANDING_HOLDS, wrote;
 
 	promises_before_step(w, server);
-	if (!primary_step(
-		    &h->watch, &h->record, &h->view, in_view(h, server), (uint64_t)w->now / SECOND))
+	wrote = primary_step(&h->server.watch, &h->record, &h->view, own, wall);
+	if (h->heard)
+		tell_instance(w, server,
+			own_server_verdict(&h->server, h->instance, &h->record, &h->view,
+				&(struct primary_outcome){PRIMARY_MISSING}, own, wall));
+	if (!wrote)
 		return;
 	if (primary_record_term(&h->record) != term)
 		promises_taken(w, server);
@@ -332,17 +406,10 @@ static void run_vipd(struct world *w, int node)
 {
 	struct host *h = &w->hosts[node];
 
-	if (node < N_SERVERS && w->now >= h->check_at) {
-		const struct primary_attempt attempt = run_check(w, node);
-
+	if (node < N_SERVERS)
+		look_after_server(w, node);
+	else
 		look(w, node);
-		promises_checked(w, node, attempt.answer);
-		if (in_view(h, node))
-			primary_watch_take(
-				&h->watch, &h->record, &h->view, in_view(h, node), &attempt);
-	} else {
-		look(w, node);
-	}
 	if (node < N_SERVERS && in_view(h, node))
 		step_own(w, node);
 	if (w->now >= h->write_at)
@@ -359,15 +426,37 @@ static void run_vipd(struct world *w, int node)
 
 /* ---- events ---- */
 
+/* The new instance gets what the last one has told, as from the state file. */
+static void renew_instance(struct world *w, int node)
+{
+	struct host *h = &w->hosts[node];
+	struct instance *last = h->instance;
+	const struct service_key id = id_of(node);
+	char why[SERVICE_PROBLEM_MAX + 1];
+
+	h->instance = instance_new();
+	if (h->is_offered) {
+		const struct offered stored = instance_tell(last, why);
+
+		tell_instance(w, node, (struct instance_event){ON_STORED, .offer = &stored});
+		if (h->has_booted)
+			tell_instance(w, node, (struct instance_event){ON_BOOT});
+	}
+	if (last)
+		instance_free(last);
+	h->has_booted = false;
+	read_files(w, node, true);
+	h->server = own_server_new(h->instance, &id, false);
+}
+
 static void start_vipd(struct world *w, int node)
 {
 	struct host *h = &w->hosts[node];
 
 	h->stopped = h->compared = h->heard = false;
-	h->started_at = h->check_at = w->now;
+	h->started_at = w->now;
 	h->run++;
-	h->n_failed = 0;
-	h->watch = (struct primary_watch){.standby_socket = h->watch.standby_socket};
+	renew_instance(w, node);
 	h->news = (struct news){0};
 	primary_record_done(&h->record);
 	take_document(w, h, h->stored);
@@ -391,10 +480,10 @@ static void cut_power(struct world *w, int node, int boots_at)
 	struct host *h = &w->hosts[node];
 
 	promises_power_cut(w, node);
-	h->off = true;
+	h->off = h->has_booted = true;
 	h->boots_at = boots_at;
 	h->paused = h->passed_before = h->result.passes = h->result.shaky = false;
-	h->db.socket = h->watch.standby_socket = h->result.system_id = 0;
+	h->db.socket = h->result.system_id = 0;
 	h->result.start = (struct primary_start){0};
 	h->data.position.applied -= h->data.n_unsynced;
 	h->data.n_unsynced = 0;
@@ -435,7 +524,7 @@ static bool toggle_vipd(struct world *w, int node)
 	} else {
 		const struct service_key id = id_of(node);
 
-		if (primary_note_last(&h->watch, &h->record, &id))
+		if (primary_note_last(&h->server.watch, &h->record, &id))
 			write_record(w, node);
 		h->stopped = true;
 		h->stored = h->document;
@@ -602,8 +691,10 @@ void world_init(struct world *w, enum mode mode, unsigned int seed, struct promi
 
 void world_done(struct world *w)
 {
-	EACH_NODE (i)
+	EACH_NODE (i) {
 		primary_record_done(&w->hosts[i].record);
+		instance_free(w->hosts[i].instance);
+	}
 	free(w->versions);
 	free(w->messages);
 }

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Five hosts in virtual time; the first three have a database. The rules and the record are the real ones. All around them is a
- * model of agent/primary/keeper.c, of checks.c and hosts.c in agent/sources/services/, and of the overlay.
+ * Five hosts in virtual time; the first three have a database. The rules, the record and each server's instance are the
+ * real ones. All around them is a model of agent/primary/keeper.c, of the timers of checks.c and of hosts.c in
+ * agent/sources/services/, and of the overlay.
  */
 #include <limits.h>
 #include <sys/param.h>
 
-#include "agent/primary/rules.h"
+#include "agent/primary/own_server.h"
 
 #define N_SERVERS 3
 #define N_NODES 5
@@ -131,9 +132,10 @@ struct host {
 	struct database db;
 	struct volume data, unmounted;
 	struct result result;
-	struct primary_watch watch;
-	int check_at, n_failed;
-	uint64_t passed_with; /* the socket */
+	struct instance *instance;
+	struct own_server server;
+	bool is_offered, has_booted, must_tell;
+	int check_at;
 	bool passed_before, withdrawn;
 
 	struct primary_server servers[N_SERVERS], offered[N_SERVERS];

@@ -4,11 +4,14 @@
  *
  *	sim-primary DEPTH RUNS
  *
- * It tries all sequences of up to DEPTH events, and then RUNS random longer ones, with each kind of check. A failure is
+ * First it plays RUNS / 5 sequences of one host's instances (instance_lives.h).
+ *
+ * It then tries all sequences of up to DEPTH events, and then RUNS random longer ones, with each kind of check. A failure is
  * cut down to the events that it needs, and printed with the seed that repeats it: `VIPD_SEED=N sim-primary 0 1`.
  */
 #include <time.h>
 
+#include "instance_lives.h"
 #include "primary_promises.h"
 #include "tests/lib/seed.h"
 
@@ -354,6 +357,8 @@ int main(int argc, char **argv)
 		fputs("usage: sim-primary DEPTH RUNS\n", stderr);
 		return 2;
 	}
+	for (unsigned int i = 0; i < strtoul(argv[2], NULL, 10) / 5; i++)
+		instance_lives_try(seed + i);
 	for (size_t length = 1; length <= strtoul(argv[1], NULL, 10) && length <= 4; length++)
 		try_all(length);
 	report("all short ones");
