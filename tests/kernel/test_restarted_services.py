@@ -102,6 +102,8 @@ def test_a_service_that_restarts_without_its_vipd_waits_for_its_check(cluster):
             h.first.start_vipd(services_dir=h.first.dir)
             h.wait_status(h.first, "up")
             time.sleep(3)
+        # A check that has never run vouches for no socket, and its service stays in use until it has failed.
+        wait_until(lambda: (h.first.dir / "own-services").read_text().count("\nlistener ") == 4, "all checks pass")
         h.first.stop_vipd()
         for name in "only", "equal":
             h.listeners[h.first, name].close()
