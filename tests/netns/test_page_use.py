@@ -80,7 +80,7 @@ class Scene:
         b.run("window.isOld = true")
         b.size(*size)
         b.open(address)
-        b.wait("!window.isOld && !!document.querySelector('tr.vip')")
+        b.wait("!window.isOld && !!document.querySelector('tr.vip')", 60)  # Three browsers may share two busy cores.
         return b
 
     def photograph(self, name):
