@@ -362,15 +362,16 @@ static bool lags(const struct primary_watch *w, const struct primary_record *r,
  * Follows what a standby copies from `holder`, which may be NULL. `copied` is what this node knows, and `told` what the
  * others learn. Each row that applies takes effect, in this order:
  *
- *	the attempt finds				effect		why
- *	a higher position, after one that followed,	copied grows	a standby that is ahead since a failover or a
- *	  in the same term and run					  restore may be connected, too
- *	a stream from a holder whose run is not		copied = told	that run soon sends more than it has started
- *	  recorded yet							  with, and must not be judged by that
- *	no stream, or a holder that is missing,		told = copied	while the stream goes on, it would change with
- *	  closed or down						  each write
- *	a stream of the log of a recorded run, and	it follows	beside another primary, nobody knows which of
- *	  no other server that passes					  them the standby follows
+ *	#	the attempt finds						effect
+ *	1	a higher position, in the term and run that `follows` is about	`copied` grows
+ *	2	a stream from a holder whose run is not recorded yet		`copied` goes back to `told`
+ *	3	no stream, or a holder that is missing, closed or down		`told` becomes `copied`
+ *	4	a stream from a recorded run, and no second primary		`follows` is set
+ *
+ * 1. A connection alone proves nothing: after a failover or an accepted restore, a standby can be ahead of its holder.
+ * 2. A restarted holder soon sends new writes. Compared with those, its start would look as if it had lost data.
+ * 3. While the stream goes on, `told` would change with each write.
+ * 4. Beside another primary, nobody knows which of them the standby follows.
  */
 static void take_copy(struct primary_watch *w, const struct primary_record *r,
 	const struct primary_view *v, const struct primary_server *holder,
@@ -406,7 +407,7 @@ static void take_copy(struct primary_watch *w, const struct primary_record *r,
  *	another one, not lacking	any other			presumed
  *	another one, lacking		passes				lacking
  *	another one, lacking		any, beside a new holder	lacking, until that has recorded its position
- *	another one, lacking		has a position, as the record	lacking until it has caught up
+ *	another one, lacking		has a position to compare	lacking until it has reached the recorded one
  *	another one, lacking		has none to compare		presumed only if it streams
  */
 static enum primary_data judge_data(const struct primary_watch *w, const struct primary_record *r,

@@ -114,6 +114,7 @@ static int on_ask(sd_event_source *source, uint64_t usec, void *userdata)
 
 /* ---- the node's services ---- */
 
+/* A read replica that lags counts, too, although offered_set_backups() then gives it no connections. */
 static bool has_successor(const struct instances *all, const struct offered *crashed)
 {
 	EACH_INSTANCE (in, all)
