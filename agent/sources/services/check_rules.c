@@ -310,12 +310,9 @@ static unsigned int take_port_of_primary(struct instance *in, struct event_time 
 	return set_result(c, "its port has closed", at);
 }
 
-/* A service may listen in only one family. */
-unsigned int check_rules_port(struct instance *in, const struct ports_seen *p, struct event_time at)
+unsigned int check_rules_port(struct instance *in, bool closed, struct event_time at)
 {
 	struct checked *c = &in->check;
-	const bool closed = p->count_for_checks && (p->at[0] || p->at[1]) &&
-			    p->at[0] != SEEN_OPEN && p->at[1] != SEEN_OPEN;
 	const unsigned int effects = EFFECT_LOG_OUT | (closed ? 0 : EFFECT_ASK);
 
 	if (!c->is_current || closed == c->closed ||

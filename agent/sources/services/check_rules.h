@@ -31,8 +31,7 @@
 /* Each of these takes the event of its name, and returns the effects. */
 void check_rules_set(struct instance *in, bool at_start, struct event_time at);
 void check_rules_kept(struct instance *in, bool at_start);
-unsigned int check_rules_port(
-	struct instance *in, const struct ports_seen *p, struct event_time at);
+unsigned int check_rules_port(struct instance *in, bool closed, struct event_time at);
 unsigned int check_rules_overdue(struct instance *in, bool on_time, struct event_time at);
 unsigned int check_rules_stuck(struct instance *in, struct event_time at);
 unsigned int check_rules_answer(

@@ -164,8 +164,9 @@ static void take_boot(struct instance *in)
 
 /* ---- ports, units and verdicts ---- */
 
-/* Where there is no news, the last answer holds. */
-static unsigned int take_ports(struct instance *in, const struct ports_seen *p)
+/* Where there is no news, the last answer holds. A service may listen in only one family. */
+static unsigned int take_ports(
+	struct instance *in, const struct ports_seen *p, struct event_time at)
 {
 	const enum port_seen four = p->at[0], six = p->at[1];
 	const enum port_seen leased = p->at[in->wanted.family == AF_INET6 || !p->has_ipv4];
@@ -187,7 +188,8 @@ static unsigned int take_ports(struct instance *in, const struct ports_seen *p)
 	 * that has changed hands during its own restart, if it cannot ask Nomad afterwards. */
 	if (in->wanted.lease.term && (leased == SEEN_OPEN || (leased && in->lease.port)))
 		in->lease.port = leased;
-	return effects | judge_lease(in);
+	return effects | judge_lease(in) |
+	       check_rules_port(in, p->count_for_checks && port == SEEN_CLOSED, at);
 }
 
 static unsigned int take_unit(struct instance *in, enum unit_state state)
@@ -232,7 +234,7 @@ unsigned int instance_take(
 		take_offer(in, e->offer);
 		break;
 	case ON_PORTS:
-		return take_ports(in, &e->ports) | check_rules_port(in, &e->ports, at);
+		return take_ports(in, &e->ports, at);
 	case ON_SOCKET:
 		life_note(&in->life, SIGN_SOCKET, e->socket);
 		break;
