@@ -139,7 +139,8 @@ def running(defaults):
         (node.dir / "sites-lb.list").write_text(f"{node.dir}/autocert.pem\n")
         config = subprocess.check_output([VIPCTL, "pool", "check", "-"], text=True,
                                          input=json.dumps(document(defaults)))
-        config = re.sub(r" (1h|60s)\b", f" {HOUR}s", config).replace("tcpka-idle 3m", "tcpka-idle 1s")
+        config = re.sub(r" (1h|60s)\b", f" {HOUR}s", config)
+        config = re.sub(r"(tcpka-idle|tcpka-intvl) \d+m", r"\1 1s", config)
         (node.dir / "haproxy.cfg").write_text(config.replace("/var/lib/vipd-ingress", str(node.dir)))
         haproxy = node.spawn("haproxy", ["haproxy", "-f", node.dir / "haproxy.cfg"])
         wait_until(lambda: set(PORTS.values()) <= set(listening_ports(haproxy.pid)), "HAProxy listens")
@@ -174,15 +175,12 @@ def test_a_handshake_has_a_limit(pool):
 
 
 def test_an_end_that_is_gone_is_found(pool):
-    left = []
-    for way in "tcp", "http":
-        for side in 0, 1:
-            ends = pool.session(way)
-            ends[side].setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)  # or a repeated segment would find it
-            ends[side].setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
-            ends[side].close()
-            left.append(ends[1 - side])
-    assert all(map(has_ended, left))
+    pairs = [pool.session(way)[::step] for way in ("tcp", "http") for step in (1, -1)]
+    time.sleep(1.2)  # Each end answers a keep-alive first. After that, no repeated segment can find it.
+    for gone, _ in pairs:
+        gone.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
+        gone.close()
+    assert all(has_ended(left) for _, left in pairs)
 
 
 def test_a_half_closed_connection_has_a_limit(pool):
