@@ -20,7 +20,7 @@
 #define NAMES_FAIL "names of VIPs do not resolve on this node any more: %s does not lead to vipd"
 #define NAMES_FAIL_FIX                                                            \
 	"undo the last change of that file, or start the resolver that it names " \
-	"(docs/start/dns.md)"
+	"(docs/operate/resolvers.md)"
 /* `vipctl doctor` shares these, too. The %s is the name server that does not know vipd's zones. */
 #define SOME_LOOK_UPS_FAIL                                                                   \
 	"some look-ups of VIPs' names fail: /etc/resolv.conf has `options rotate`, and its " \
@@ -30,7 +30,7 @@
 	"programs with their own resolver, such as static Go, musl and gRPC, do not find the " \
 	"names of VIPs: the server %s of /etc/resolv.conf does not know them"
 #define SOME_PROGRAMS_FIX \
-	"let /etc/resolv.conf name only a resolver that asks vipd (docs/start/dns.md)"
+	"let /etc/resolv.conf name only a resolver that asks vipd (docs/operate/resolvers.md)"
 #define ANSWERS_DROPPED \
 	"look-ups of VIPs' names fail on this node: its firewall drops vipd's answers"
 #define ANSWERS_DROPPED_FIX \

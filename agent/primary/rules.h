@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * The rules for a name with the option `primary` (docs/sources/databases.md). A shared record (record.h) says which
+ * The rules for a name with the option `primary` (docs/reference/primary.md). A shared record (record.h) says which
  * server is the name's holder, in which numbered term, and which servers are barred from taking the name. A server
  * passes if its health check says that it is a primary. Pure.
  *

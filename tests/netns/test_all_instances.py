@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The name for all instances, with real NATS, etcd and gRPC. Their arguments are those of docs/start/dns.md."""
+"""The name for all instances, with real NATS, etcd and gRPC. The arguments are from docs/sources/all-instances.md."""
 import collections
 import contextlib
 import json
@@ -16,7 +16,7 @@ from services import Services, resolve
 
 def recipe(program):
     """The words of the manual's line that begins with this."""
-    text = (REPO / "docs/start/dns.md").read_text().replace("\\\n", "")
+    text = (REPO / "docs/sources/all-instances.md").read_text().replace("\\\n", "")
     return re.search(rf"^    {program} (.*)", text, re.M)[1].split()
 
 
@@ -109,7 +109,7 @@ def test_round_robin_of_grpc_spreads_the_calls(overlay, run):
     # A new backend has its weight before it listens, and gRPC would pause after each refusal.
     wait_until(lambda: all(n.run(["ss", "-Hltn", "sport = 50051"]).stdout for n in overlay.nodes), "all listen")
     services.wait(overlay.nodes, "cart.vip.internal:50051")
-    target = re.search(r'"(dns:///.*?)"', (REPO / "docs/start/dns.md").read_text())[1]
+    target = re.search(r'"(dns:///.*?)"', (REPO / "docs/sources/all-instances.md").read_text())[1]
     client = run(overlay.nodes[0], "client", *grpc_peer.COMMAND, "call", target)
     wait_until(lambda: len(grpc_peer.answers(client)) >= 40, "the client has made its calls")
     assert collections.Counter(grpc_peer.answers(client)[-30:]) == {n.dir.name: 10 for n in overlay.nodes}

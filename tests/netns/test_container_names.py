@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The recipes of "Containers" in docs/start/dns.md, read from that page, with the real resolvers and Docker. They are
-for hosts whose look-ups are not caught, as here. And what vipctl doctor says about such hosts."""
+"""The recipes of "Containers" in docs/operate/resolvers.md, read from that page, with the real resolvers and Docker.
+They are for hosts whose look-ups are not caught, as here. And what vipctl doctor says about such hosts."""
 import contextlib
 import itertools
 import json
@@ -17,7 +17,7 @@ from tagged import running
 
 pytestmark = [pytest.mark.overlay(nodes=1), pytest.mark.docker]
 
-PAGE = (REPO / "docs" / "start/dns.md").read_text()
+PAGE = (REPO / "docs" / "operate/resolvers.md").read_text()
 VIP, OTHER = "web.vip.internal", "www.example.test"
 BRIDGE = "172.17.0.1"
 UPSTREAM = "192.0.2.53"  # stands for the servers that a host gets from its network
@@ -88,7 +88,7 @@ class Host:
 
     def follow(self, recipe):
         if recipe == "dnsmasq":
-            self.dnsmasq(block("### dnsmasq") + block("With dnsmasq, add"))
+            self.dnsmasq(block("## dnsmasq") + block("With dnsmasq, add"))
         else:
             self.conf.write_text("nameserver 127.0.0.53\n")
             self.resolver = self.spawn("resolved", "unshare", "--mount", "sh", "-c", RESOLVED, "sh",

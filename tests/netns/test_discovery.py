@@ -85,7 +85,7 @@ def test_prometheus_and_haproxy_find_the_backends(overlay, run):
     assert states(one, f"?vip={WEB}:80") == {first: "active", second: "active", sick: "starting"}
     assert len(states(one)) == 5 and states(one, "?vip=we") == {}
 
-    guide = (REPO / "docs" / "start/dns.md").read_text().split("### HAProxy")[1].split("\n## ")[0]
+    guide = (REPO / "docs" / "reference/srv.md").read_text().split("## HAProxy")[1].split("\n## ")[0]
     stats = one.dir / "stats"
     (one.dir / "haproxy.cfg").write_text(
         f"global\n maxconn 100\n stats socket {stats} level admin\n"

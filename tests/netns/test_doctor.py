@@ -325,7 +325,7 @@ def test_names_that_do_not_resolve(overlay):
     wait_until(lambda: node.ask("/v1/table") and node.ask("/v1/status")["dns"]["names"], "it has a name")
     resolv_conf = overlay.dir / "resolv.conf"
     here = ["unshare", "--mount", "sh", "-c", f'mount --bind {resolv_conf} /etc/resolv.conf; exec "$0" "$@"']
-    for server, fix in [("127.0.0.53", "resolvectl status vipd0"), (node.address, "docs/start/dns.md")]:
+    for server, fix in [("127.0.0.53", "resolvectl status vipd0"), (node.address, "docs/operate/resolvers.md")]:
         resolv_conf.write_text(f"nameserver {server}\n")
         f = finds(node, "names", "do not resolve", severity="warning", before=here)
         assert "web.marathon" in f["evidence"] and "127.0.0.61" in f["fix"] and fix in f["fix"]

@@ -181,8 +181,8 @@ def assert_resolver(node, server):
 
 
 def test_dnsmasq_is_sent_there(node, processes, tmp_path):
-    """With what docs/start/dns.md has for it. It runs first, and leaves vipd's address alone."""
-    guide = (REPO / "docs" / "start/dns.md").read_text().split("## dnsmasq")[1].split("##")[0]
+    """With what docs/operate/resolvers.md has for it. It runs first, and leaves vipd's address alone."""
+    guide = (REPO / "docs" / "operate/resolvers.md").read_text().split("## dnsmasq")[1].split("##")[0]
     configuration = tmp_path / "dnsmasq.conf"
     configuration.write_text("\n".join(re.findall(r"^    (.+)", guide, re.M)) + "\nno-resolv\nuser=root\n")
     node.stop()
@@ -193,8 +193,8 @@ def test_dnsmasq_is_sent_there(node, processes, tmp_path):
 
 
 def test_containers_resolve_all_names_through_dnsmasq(overlay, node, processes, tmp_path):
-    """With the lines of docs/start/dns.md. Another dnsmasq stands for the servers of /etc/resolv.conf."""
-    guide = (REPO / "docs" / "start/dns.md").read_text()
+    """With the lines of docs/operate/resolvers.md. Another dnsmasq stands for the servers of /etc/resolv.conf."""
+    guide = (REPO / "docs" / "operate/resolvers.md").read_text()
     configuration = tmp_path / "dnsmasq.conf"
     configuration.write_text("\n".join(re.findall(r"^    (bind-dynamic|server=.*|listen-address=.*)$", guide, re.M)))
     dnsmasq = "dnsmasq", "--keep-in-foreground", "--pid-file=", "--user=root", "--no-resolv"

@@ -259,7 +259,7 @@ def test_systemd_resolved_asks_it_and_resolves_other_names_as_before(machine):
 
 
 def test_containers_resolve_all_names_through_systemd_resolved(machine):
-    [lines] = re.findall(r"^    (\[Resolve\]\n.*\n)", (REPO / "docs" / "start/dns.md").read_text(), re.M)
+    [lines] = re.findall(r"^    (\[Resolve\]\n.*\n)", (REPO / "docs" / "operate/resolvers.md").read_text(), re.M)
     machine.run("mkdir /run/systemd/resolved.conf.d; cat >/run/systemd/resolved.conf.d/containers.conf; "
                 "systemctl restart systemd-resolved", input=lines)
     with Container(machine.node) as container:

@@ -308,7 +308,7 @@ void why_check_name(struct trace *t)
 	if (t->in->gave_subsets && t->object->vip->n_backends > SRV_ALWAYS_FIT)
 		why_step(t, SEVERITY_NOTE,
 			"let a resolver on this host forward to vipd, or let such clients ask vipd's "
-			"own address (docs/start/dns.md, SRV records)",
+			"own address (docs/reference/srv.md)",
 			"a client of SRV records may get only some of the backends: no more fit into "
 			"an answer by UDP, and its name server does not know them");
 }

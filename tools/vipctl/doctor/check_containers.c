@@ -8,7 +8,7 @@
 
 #define FORWARD                                                                                 \
 	"let a resolver on a bridge's address forward vipd's zones to 127.0.0.61, and make it " \
-	"their only name server (docs/start/dns.md, Containers)"
+	"their only name server (docs/operate/resolvers.md, Containers)"
 
 static const struct {
 	enum severity severity;
@@ -22,7 +22,7 @@ static const struct {
 	[SERVER_SILENT] = {SEVERITY_WARNING,
 		"the name server does not answer, so names of VIPs do not resolve in",
 		"start that server, and let port 53 in from the bridge; or give the containers "
-		"another one (docs/start/dns.md, Containers)"},
+		"another one (docs/operate/resolvers.md, Containers)"},
 };
 
 /* Each name server matters, because musl asks all at once, and believes the first "no such name". */

@@ -38,7 +38,7 @@ static char *remedy(const struct facts *f)
 			"systemd-resolved asks %s, which resolvectl status %s shows",
 			server, facts_config(f, "device", "vipd0"));
 	return xasprintf("%slet a resolver on this host forward %s to %s, and name only that "
-			 "resolver in /etc/resolv.conf (docs/start/dns.md)",
+			 "resolver in /etc/resolv.conf (docs/operate/resolvers.md)",
 		f->name.is_caught && s.by_tcp ? "remove `use-vc` from /etc/resolv.conf; or " : "",
 		zone, server);
 }
@@ -176,7 +176,7 @@ static void judge_servers(const struct facts *f, struct findings *out)
 			"no other names resolve: systemd-resolved has only vipd to ask");
 	else if (f->name.server && is_only(&s, f->name.server))
 		findings_add(out, SEVERITY_WARNING, "vipd forwards nothing",
-			"put this host's servers back (docs/start/dns.md)",
+			"put this host's servers back (docs/operate/resolvers.md)",
 			"no other names resolve: /etc/resolv.conf names only vipd");
 }
 
