@@ -67,6 +67,12 @@ struct primary_words {
 	enum primary_data data;
 };
 
+enum crash_news : uint8_t {
+	CRASH_NO_NEWS,
+	CRASH_LOOPS, /* The backend runs, but keeps crashing. */
+	CRASH_FINAL, /* It has crashed, and nothing will start it again. */
+};
+
 /* A struct of zeros means that the backend has no notes. */
 struct backend_notes {
 	struct primary_words primary;
@@ -76,6 +82,7 @@ struct backend_notes {
 	bool sick;
 	/* The backend's container or unit has crashed; origin.objection says how. */
 	bool crashed;
+	enum crash_news crash;
 	/* The next three fields are not sent to other nodes. */
 	/* The backend is on another machine than the node that offers it, and that node is down. */
 	bool orphaned;

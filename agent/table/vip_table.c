@@ -364,6 +364,9 @@ static int claim_cmp(const void *pa, const void *pb, void *builder)
 	if (!r && a->weight != b->weight)
 		r = a->weight > b->weight ? -1 : 1;
 	if (!r)
+		r = COMPARE(notes_or_none(offerer_of(builder, a)->notes)->crashed,
+			notes_or_none(offerer_of(builder, b)->notes)->crashed);
+	if (!r)
 		r = COMPARE(offerer_of(builder, a)->unconfirmed, offerer_of(builder, b)->unconfirmed);
 	if (!r)
 		r = COMPARE(offerer_of(builder, a)->failing, offerer_of(builder, b)->failing);

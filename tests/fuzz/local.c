@@ -94,6 +94,7 @@ static void read_once(
 		.zone = "vip.internal",
 		.offer_all = number % 2,
 		.before = list,
+		.known = list,
 		.to = &fresh,
 		.now = (1 + 2 * number) * NSEC_PER_SEC,
 		.broke = NSEC_PER_SEC,

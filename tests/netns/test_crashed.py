@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A container or a unit that has crashed stays listed while it is the last instance. A script stands in for systemctl;
-tests/package has the real systemd."""
+"""A container or a unit that has crashed stays listed, and degrades its VIP. tests/unit/test_losses.c has the rule's
+cases."""
 import json
 import os
 import signal
@@ -16,41 +16,10 @@ from programs import Docker, Podman
 from prometheus import Prometheus
 from public import make_autocert, start_haproxy
 from services import Services, new_boot
+from systemd import Systemd
 from tagged import backends, running, used, wait_health, wait_state, wait_used
 from test_keep import Host
 from vipctl import text_on
-
-SYSTEMCTL = """#!/bin/sh
-cd "$(dirname "$0")"
-case $* in
-list-jobs*) cat jobs ;;
-*BindsTo*) cat bound ;;
-*) shift 3; for unit; do cat "$unit"; echo; done ;;
-esac 2>/dev/null
-"""
-
-
-class Systemd:
-    """What systemctl says on a node."""
-
-    def __init__(self, node):
-        self.dir = node.dir / "systemd"
-        self.dir.mkdir()
-        (self.dir / "systemctl").write_text(SYSTEMCTL)
-        (self.dir / "systemctl").chmod(0o755)
-        self.path = f"{self.dir}:{os.environ['PATH']}"
-
-    def set(self, unit, result, kind="simple"):
-        (self.dir / unit).write_text(f"Type={kind}\nResult={result}\nId={unit}\n")
-
-    def set_state(self, unit, state, result="success", post="(null) ; status=0/0", withdraws="web:80"):
-        """`post` tells how the command after the offer has ended."""
-        command = "{{ path={0} ; argv[]={0} {1} ; ignore_errors=no ; pid=0 ; code={2} }}".format
-        (self.dir / "new").write_text(
-            f"Type=simple\nResult={result}\nExecStartPost={command('/bin/sleep', '99', post)}\n"
-            f"ExecStop={command('/usr/bin/vipctl', f'withdraw --drain=30s {withdraws}', '(null) ; status=0/0')}\n"
-            f"Id={unit}\nActiveState={state}\n")
-        (self.dir / "new").rename(self.dir / unit)
 
 
 def wait_crashed(node, vip, *words):
@@ -70,10 +39,10 @@ def wait_gone(node, vip):
 @pytest.mark.overlay(nodes=2)
 def test_a_unit_that_crashes_runs_no_withdraw(overlay):
     node, client = overlay.nodes
-    services, host, systemd = Services(overlay), Host(node), Systemd(node)
+    services, host, systemd = Services(overlay), Host(node), Systemd(node.dir)
 
     def start():
-        services.start(node, before=["env", f"PATH={systemd.path}"])
+        services.start(node, before=systemd.env)
 
     def offer(unit, port, vip="web:80"):
         host.vipctl("offer", vip, f"--port={port}", unit=unit)
@@ -105,27 +74,27 @@ def test_a_unit_that_crashes_runs_no_withdraw(overlay):
 @pytest.mark.overlay(nodes=2)
 def test_a_unit_withdraws_because_of_a_crash(overlay):
     node, client = overlay.nodes
-    services, host, systemd = Services(overlay), Host(node), Systemd(node)
+    services, host, systemd = Services(overlay), Host(node), Systemd(node.dir)
 
     def offer_and_stop(result):
         host.vipctl("offer", "web:8080", unit="offer.service")
-        host.vipctl("withdraw", "web:8080", unit="offer.service", SERVICE_RESULT=result, PATH=systemd.path)
+        host.vipctl("withdraw", "web:8080", unit="offer.service", SERVICE_RESULT=result, **systemd.environment)
         return host.files()
     services.start()
-    (systemd.dir / "bound").write_text("other.mount app.service\n")
+    systemd.set("offer.service", bound=["other.mount", "app.service"])
     systemd.set("app.service", "success")
     assert not offer_and_stop("success")
-    systemd.set("offer.service", "exit-code")
+    systemd.set("offer.service", "exit-code", bound=["other.mount", "app.service"])
     assert offer_and_stop("exit-code")
-    (systemd.dir / "jobs").write_text("7 offer.service stop running\n")
+    systemd.job = "stop"
     assert not offer_and_stop("exit-code")
 
     systemd.set("app.service", "core-dump")
     assert offer_and_stop("success")
     wait_crashed(client, "web:8080", "unit app.service has failed")  # although another program has its port
     services.write(client, "[web]\nvip = web:8080\n")
-    wait_health(node, "web:8080", "healthy")
-    wait_until(lambda: text_on(node, "status").startswith("OK"), "status is OK")
+    wait_until(lambda: "1/2" in text_on(node, "vips", "web"), "the other host serves")
+    assert "degraded: an instance has crashed" in text_on(node, "vips", "web")
     services.remove(client)
     node.stop()
     services.start(node)
@@ -139,21 +108,22 @@ def test_a_unit_withdraws_because_of_a_crash(overlay):
 def test_a_unit_is_stopped_during_its_offer(overlay, stop):
     """systemd sends the unit's KillSignal to vipctl, and skips ExecStop. The test plays a vipd that is slow."""
     [node] = overlay.nodes
-    host, systemd = Host(node), Systemd(node)
+    host, systemd = Host(node), Systemd(node.dir)
 
     def offer_and_stop():
         with socket.socket(socket.AF_UNIX) as server, ThreadPoolExecutor() as pool:
             server.bind(str(node.socket))
             server.listen()
             server.settimeout(60)
-            offer = pool.submit(host.vipctl, "offer", "web:8080", unit="offer.service", PATH=systemd.path, status=None)
+            offer = pool.submit(host.vipctl, "offer", "web:8080", unit="offer.service", status=None,
+                                **systemd.environment)
             with server.accept()[0] as client:
                 assert host.files()
                 os.kill(struct.unpack("3i", client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0], stop)
                 os.unlink(node.socket)
             offer.result()
         return [(node.dir / file).read_text() for file in host.files()]
-    (systemd.dir / "bound").write_text("app.service\n")
+    systemd.set("offer.service", bound=["app.service"])
     systemd.set("app.service", "success")
     assert not offer_and_stop()
     systemd.set("app.service", "core-dump")
@@ -165,22 +135,22 @@ def test_a_unit_is_stopped_during_its_offer(overlay, stop):
 def test_a_unit_is_stopped_during_a_command_after_its_offer(overlay):
     """systemd kills that command, and skips ExecStop. The port stays open if another unit has the server."""
     [node] = overlay.nodes
-    services, host, systemd = Services(overlay), Host(node), Systemd(node)
-    killed = "killed ; status=15/TERM"
-    ends = {"open": (8080, "failed", "signal", killed), "closed": (8083, "failed", "signal", killed),
-            "clean": (8083, "inactive"), "crash": (8083, "failed", "signal"), "runs": (8080, "active")}
+    services, host, systemd = Services(overlay), Host(node), Systemd(node.dir)
+    ends = {"open": (8080, "signal", "failed", 15), "closed": (8083, "signal", "failed", 15),
+            "clean": (8083, "success", "inactive", 0), "crash": (8083, "signal", "failed", 0),
+            "runs": (8080, "success", "active", 0)}
 
     def start():
-        services.start(before=["env", f"PATH={systemd.path}"])
+        services.start(before=systemd.env)
     start()
-    systemd.set_state("script.service", "inactive", withdraws="script:8080")
+    systemd.set("script.service", state="inactive", withdraws="script:8080")
     host.vipctl("offer", "script:80", "--port=8080", unit="script.service")
     for name, (port, *_) in ends.items():
-        systemd.set_state(f"{name}.service", "activating", withdraws=f"{name}:80")
+        systemd.set(f"{name}.service", state="activating", withdraws=f"{name}:80")
         host.vipctl("offer", f"{name}:80", f"--port={port}", unit=f"{name}.service")
         wait_health(node, f"{name}:80", "healthy")
-    for name, (_, *end) in ends.items():
-        systemd.set_state(f"{name}.service", *end, withdraws=f"{name}:80")
+    for name, (_, result, state, post_signal) in ends.items():
+        systemd.set(f"{name}.service", result, state, post_signal=post_signal, withdraws=f"{name}:80")
     for name in "open", "closed", "clean":
         wait_gone(node, f"{name}:80")
     wait_crashed(node, "crash:80")
@@ -190,8 +160,51 @@ def test_a_unit_is_stopped_during_a_command_after_its_offer(overlay):
     wait_health(node, "script:80", "healthy")
     assert not backends(node, "open:80")
 
-    host.vipctl("offer", "clean:80", "--port=8083", PATH=systemd.path)
+    host.vipctl("offer", "clean:80", "--port=8083", **systemd.environment)
     assert "offers/clean-80-tcp.conf" in host.files(), "a person's offer must not end with the unit"
+
+
+def wait_listed(node, vip, *words):
+    wait_until(lambda: all(word in text_on(node, "vips", vip) for word in words), f"{vip} is {words}", 30)
+
+
+def wait_for(node, backend, timeout):
+    began = time.monotonic()
+    done = node.vipctl("wait", backend, f"--timeout={timeout}s", json=False, check=False)
+    return done.returncode, done.stderr, time.monotonic() - began < timeout
+
+
+@pytest.mark.overlay(nodes=2)
+def test_wait_gives_up_only_on_a_unit_that_nothing_restarts(overlay):
+    node, client = overlay.nodes
+    services, host, systemd = Services(overlay), Host(node), Systemd(node.dir)
+    services.start(node, before=systemd.env)
+    services.start(client)
+    systemd.set("app.service", "exit-code", "activating", status=3)
+    host.vipctl("offer", "web:80", "--port=8083", unit="app.service")
+    wait_crashed(client, "web:80", "failed with status 3")
+    status, said, is_early = wait_for(client, f"{node.address}:8083", 4)
+    assert status == 1 and "not ready after" in said and not is_early
+    systemd.set("app.service", "exit-code", status=3)
+    status, said, is_early = wait_for(client, f"{node.address}:8083", 40)
+    assert status == 1 and "nothing will restart it" in said and "status 3" in said and is_early
+
+
+@pytest.mark.overlay(nodes=2)
+def test_a_unit_keeps_crashing_and_restarts_before_vipd_asks(overlay):
+    node, client = overlay.nodes
+    services, host, systemd = Services(overlay), Host(node), Systemd(node.dir)
+    services.start(node, before=systemd.env)
+    services.start(client)
+    for restarts in range(3):
+        wait_listed(client, "web", *["1/1", "ok"] * (restarts > 0))
+        systemd.set("app.service", restarts=restarts)
+        systemd.asked.clear()
+        host.vipctl("offer", "web:8080", unit="app.service")
+        assert systemd.asked.wait(30)
+        time.sleep(0.5)
+    wait_listed(client, "web", "1/1", "degraded", "crashes again and again")
+    assert used(client, "web:8080") and wait_for(node, ":8080", 30)[0] == 0
 
 
 def serve(docker, name, vip="web:80"):
@@ -239,8 +252,58 @@ def test_a_crashed_container_stays_until_it_is_replaced_or_removed(overlay, kind
         docker.docker("start", "one")
         crash("one")
         services.write(client, "[web]\nvip = web:80\nport = 8080\n")
-        wait_health(host, "web:80", "healthy")
-        wait_until(lambda: not host.get("/v1/status")["local_sources"][0]["services"], "it is replaced", 60)
+        wait_listed(host, "web", "1/2", "degraded")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=1)
+@pytest.mark.parametrize("kind", [Docker, Podman])
+def test_one_new_container_replaces_one_of_two_that_have_crashed(overlay, kind):
+    [host] = overlay.nodes
+    services = Services(overlay)
+    with running(kind, host) as docker:
+        start(services, docker)
+        for name in "one", "two", "three":
+            serve(docker, name)
+        wait_listed(host, "web", "3/3", "ok")
+        docker.docker("kill", "two", "three")
+        wait_listed(host, "web", "1/3", "degraded", "crashed")
+        status, said, is_early = wait_for(host, "two", 40)
+        assert status == 1 and "status 137" in said and is_early
+
+        docker.docker("stop", "one")
+        wait_listed(host, "web", "0/2")
+        host.stop()
+        docker.docker("start", "one")
+        start(services, docker)
+        assert wait_for(host, "one", 40)[0] == 0
+        wait_listed(host, "web", "1/3", "degraded")
+        serve(docker, "four")
+        assert wait_for(host, "four", 40)[0] == 0
+        wait_listed(host, "web", "2/3", "degraded")
+        serve(docker, "five")
+        wait_listed(host, "web", "3/3", "ok")
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=1)
+def test_a_container_that_keeps_crashing_degrades_its_vip_also_while_it_runs(overlay):
+    [host] = overlay.nodes
+    services = Services(overlay)
+    with running(Docker, host) as docker:
+        start(services, docker)
+        serve(docker, "well")
+        docker.docker("run", "-d", "--name", "sick", "-l", "vipd.vip=web:80", "-p", "80", "--restart=on-failure",
+                      docker.image, "busybox", "sh", "-c",
+                      "helloworld -listen :80 & until busybox rm /fail; do busybox sleep 0.1; done; exit 3")
+        for words in ["ok"], ["degraded", "crashes again and again"]:
+            wait_listed(host, "web", "2/2", "ok")
+            before = docker.docker("inspect", "-f", "{{.State.StartedAt}}", "sick")
+            docker.docker("exec", "sick", "busybox", "touch", "/fail")
+            wait_until(lambda: docker.docker("inspect", "-f", "{{.State.StartedAt}}", "sick") != before, "it restarts")
+            assert wait_for(host, "sick", 40)[0] == 0
+            wait_listed(host, "web", "2/2", *words)
+        wait_until(lambda: "degraded" not in text_on(host, "vips", "web"), "it has run for a minute", 90)
 
 
 @pytest.mark.long
@@ -379,9 +442,9 @@ def standings(node):
 @pytest.mark.long
 def test_the_site_of_a_crashed_unit_is_down(own_cluster):
     public, node = own_cluster.nodes
-    key, host, systemd = own_cluster.new_key(), Host(node), Systemd(node)
+    key, host, systemd = own_cluster.new_key(), Host(node), Systemd(node.dir)
     start_pool(public, key)
-    start_node(node, key, under=["env", f"PATH={systemd.path}"], offers_dir=node.dir / "offers")
+    start_node(node, key, under=systemd.env, offers_dir=node.dir / "offers")
     systemd.set("app.service", "signal")
     host.vipctl("offer", "web:8080", "--host=shop.test", unit="app.service")
     wait_until(lambda: "crashed" in public.vipctl("vips", json=False).stdout, "vipd knows of the crash")
@@ -389,18 +452,17 @@ def test_the_site_of_a_crashed_unit_is_down(own_cluster):
 
 
 @pytest.mark.long
-def test_a_site_on_another_host_replaces_a_crashed_container_with_other_labels(own_cluster):
+def test_a_container_with_other_labels_replaces_a_crashed_one_of_its_site(own_cluster):
     """Such a container has a VIP that vipd makes up from its labels."""
     public, node = own_cluster.nodes
     key = own_cluster.new_key()
-    for n in public, node:
-        n.run("ip route del default")
-    with running(Docker, public) as new, running(Docker, node) as old:
-        start_pool(public, key, **new.options())
-        start_node(node, key, **old.options())
-        old.serve("shop-1", "-l", "vipd.host=shop.test", "-p", "80")
+    node.run("ip route del default")
+    with running(Docker, node) as docker:
+        start_pool(public, key)
+        start_node(node, key, **docker.options())
+        docker.serve("shop-1", "-l", "vipd.host=shop.test", "-p", "80")
         wait_until(lambda: standings(public) == ["ok"], "the site works")
-        old.docker("kill", "shop-1")
+        docker.docker("kill", "shop-1")
         wait_until(lambda: "crashed" in public.vipctl("vips", json=False).stdout, "vipd knows of the crash")
-        new.serve("shop-2", "-l", "vipd.host=shop.test,www.shop.test", "-p", "80")
+        docker.serve("shop-2", "-l", "vipd.host=shop.test,www.shop.test", "-p", "80")
         wait_until(lambda: "crashed" not in public.vipctl("vips", json=False).stdout, "it is replaced", 60)

@@ -56,9 +56,7 @@ static void deliver(struct lives *l, const char *name, struct instance_event e)
 
 static struct offered told(const struct lives *l, const char *name)
 {
-	static char why[SERVICE_PROBLEM_MAX + 1];
-
-	return instance_tell(find(l, name), why);
+	return instance_tell(find(l, name));
 }
 
 /* ---- readings ---- */
@@ -131,7 +129,7 @@ static void start_vipd(struct lives *l, bool has_booted)
 	}
 	read_files(l);
 	if (l->crashed_offer == l->offer)
-		deliver(l, "unit", (struct instance_event){ON_UNIT_KNOWN, .unit = UNIT_CRASHED});
+		deliver(l, "unit", (struct instance_event){ON_RUN_KNOWN, .run = {RUN_CRASHED}});
 	look_at_socket(l);
 	deliver(l, "db", (struct instance_event){ON_CHECK_SET, .at_start = true});
 	read_tags(l);
@@ -254,7 +252,7 @@ static const char *change_unit(struct lives *l)
 		deliver(l, "unit", (struct instance_event){ON_UNIT_ASKED});
 		return "systemd is asked";
 	}
-	deliver(l, "unit", (struct instance_event){ON_UNIT_TOLD, .unit = UNIT_CRASHED});
+	deliver(l, "unit", (struct instance_event){ON_UNIT_TOLD, .run = {RUN_CRASHED}});
 	l->crashed_offer = l->asked_offer;
 	l->asked_offer = 0;
 	return "systemd says that the unit had failed";

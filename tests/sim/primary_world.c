@@ -326,13 +326,12 @@ static enum answer run_check(struct world *w, int server)
 static void tell_result(struct world *w, int server)
 {
 	struct host *h = &w->hosts[server];
-	char why[SERVICE_PROBLEM_MAX + 1];
 	struct offered o;
 
 	if (!h->must_tell)
 		return;
 	h->must_tell = false;
-	o = h->withdrawn ? (struct offered){} : instance_tell(h->instance, why);
+	o = h->withdrawn ? (struct offered){} : instance_tell(h->instance);
 	h->result = (struct result){h->result.serial + 1, h->run, o.state == OFFERED_PASSES,
 		o.words.shaky, h->withdrawn, o.words.system_id, o.words.start};
 	h->peers[server].result = h->result;
@@ -432,11 +431,10 @@ static void renew_instance(struct world *w, int node)
 	struct host *h = &w->hosts[node];
 	struct instance *last = h->instance;
 	const struct service_key id = id_of(node);
-	char why[SERVICE_PROBLEM_MAX + 1];
 
 	h->instance = instance_new();
 	if (h->is_offered) {
-		const struct offered stored = instance_tell(last, why);
+		const struct offered stored = instance_tell(last);
 
 		tell_instance(w, node, (struct instance_event){ON_STORED, .offer = &stored});
 		if (h->has_booted)

@@ -232,9 +232,7 @@ static struct checked result_of(const struct world *w)
 
 static uint64_t stored_listener(const struct world *w)
 {
-	char why[SERVICE_PROBLEM_MAX + 1];
-
-	return instance_tell(w->instances.list[0], why).listener;
+	return instance_tell(w->instances.list[0]).listener;
 }
 
 static void restart(struct world *w)

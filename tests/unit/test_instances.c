@@ -20,9 +20,7 @@ static void read_files(struct instances *all, struct offered *list, size_t n)
 
 static struct offered told(const struct instance *in)
 {
-	static char why[SERVICE_PROBLEM_MAX + 1];
-
-	return instance_tell(in, why);
+	return instance_tell(in);
 }
 
 static void answer(struct instance *in, enum answer a)
@@ -98,7 +96,7 @@ static void test_two_units_with_one_key_keep_their_own_records(void **state)
 	}
 	read_files(&all, o + 1, 1);
 	(void)instances_deliver(
-		all.list[0], (struct instance_event){ON_UNIT_KNOWN, .unit = UNIT_CRASHED});
+		all.list[0], (struct instance_event){ON_RUN_KNOWN, .run = {RUN_CRASHED}});
 	read_files(&all, o, 2);
 	assert_int_equal(told(all.list[0]).state, OFFERED_UNTRIED);
 	assert_int_equal(told(all.list[1]).state, OFFERED_CRASHED);

@@ -35,6 +35,7 @@ struct host {
 	/* The canned responses, by request path without the part from "#" on. */
 	json_object *answers;
 	struct offered_list list;
+	struct instances instances; /* They keep the containers that have ended. */
 	bool offer_all;
 	size_t n_left_out;
 	json_object *holds;
@@ -62,6 +63,7 @@ static void host_done(struct host *h)
 	json_object_put(h->asked);
 	json_object_put(h->holds);
 	offered_done(&h->list);
+	instances_done(&h->instances);
 }
 
 __attribute__((format(printf, 3, 4))) static void answer(
@@ -113,7 +115,7 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 {
 	const struct offered_list *others = other ? &other->list : NULL;
 	struct offered_list fresh = {.address = h->list.address, .address6 = h->list.address6};
-	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &fresh,
+	struct reading r = {ask, h, arena_new(), ZONE, h->offer_all, &h->list, &h->list, &fresh,
 		.now = h->now, .broke = h->broke, .paused = h->paused, .holds_before = h->holds,
 		.node = h->node, .has_failed = has_failed};
 	struct offered_list unused;
@@ -124,6 +126,15 @@ static bool read_at(struct host *h, const struct driver *d, const struct host *o
 	complete = d->read(&r);
 	unused = complete ? h->list : fresh;
 	if (complete) {
+		struct instances gone = instances_read(&h->instances, &fresh, true);
+
+		instances_done(&gone);
+		EACH_INSTANCE (in, &h->instances)
+			if (in->run.state >= RUN_ENDED) {
+				const struct offered o = instance_tell(in);
+
+				assert_true(offered_add_copy(&fresh, &o));
+			}
 		(void)claims_update(
 			&fresh, &h->list, &(struct claims_others){other != NULL, &others}, now);
 		h->list = fresh;
@@ -797,6 +808,38 @@ static void test_only_some_exit_statuses_are_a_crash(void **state)
 	}
 }
 
+static void send_event(struct host *h, const char *action, const char *attributes)
+{
+	answer(h, "event",
+		"{'Action': '%s', 'time': 1800000000, 'Actor': {'ID': 'c1', 'Attributes': {%s}}}",
+		action, attributes);
+	(void)driver_docker.fold(member(h->answers, "events"), member(h->answers, "event"));
+}
+
+static void test_events_tell_a_crash_before_a_quick_restart(void **state)
+{
+	static const struct {
+		const char *signal, *status, *started;
+		bool is_crash;
+	} cases[] = {{"'signal': '1'", "'exitCode': '3'", "2027-01-15T08:00:00.5Z", true},
+		{"'signal': '3'", "'exitCode': '3'", "2027-01-15T08:00:00.5Z", false},
+		{"", "'exitCode': '0'", "2027-01-15T08:00:00.5Z", false},
+		{"", "'exitCode': '3'", "2027-01-15T07:59:50Z", false}};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct host h = host_new(1);
+
+		answer(&h, "events", "{}");
+		answer(&h, "/version", "{'ApiVersion': '1.41'}");
+		send_event(&h, "kill", cases[i].signal);
+		send_event(&h, "die", cases[i].status);
+		send_event(&h, "start", "");
+		set_container(&h, "1.41", "'vipd.vip': 'web:80'", cases[i].started);
+		assert_int_equal(h.list.list[0].follows_crash, cases[i].is_crash);
+		host_done(&h);
+	}
+}
+
 #define STOPS_OF_C1                                                                      \
 	"/v1.41/events?since=1800000000.25&filters=%7B%22event%22%3A%5B%22stop%22%5D%2C" \
 	"%22container%22%3A%5B%22c1%22%5D%7D"
@@ -910,7 +953,6 @@ static bool keeps_lease(struct instances *all, const struct offered *o)
 {
 	CLEANUP(offered_done) struct offered_list l = {0}, stored = {0}, reading = {0};
 	AUTO_FREE char *saved = NULL;
-	char why[SERVICE_PROBLEM_MAX + 1];
 
 	instances_tell(all, &l);
 	saved = offered_to_state(&l);
@@ -921,7 +963,7 @@ static bool keeps_lease(struct instances *all, const struct offered *o)
 	assert_true(offered_add_copy(&reading, o));
 	assert_int_equal(instances_read(all, &reading, true).n, 0);
 	(void)leases_check(all);
-	return instance_tell(all->list[0], why).state == OFFERED_PASSES;
+	return instance_tell(all->list[0]).state == OFFERED_PASSES;
 }
 
 static void test_a_lease_lasts_as_long_as_the_process(void **state)
@@ -1587,7 +1629,7 @@ static void test_a_crashed_container_reserves_no_name(void **state)
 	answer(&w.a, "/v1.41/containers/json", "[]");
 	answer(&w.a, "/v1.41/containers/c1/json", "{'State': {'Status': 'exited', 'ExitCode': 2}}");
 	assert_true(read_at(&w.a, &driver_docker, NULL, NOW));
-	HAS(&w.a, "\ncrashed tcp 4000 web:80 one 0\n");
+	HAS(&w.a, "\ncrashed tcp 4000 web:80 one 0 stays\n");
 	LACKS(&w.a, "tagged");
 	w.now = NOW + OWNERS_KEPT + 1;
 	expect_hosts(&w, "web:80", "1");
@@ -1831,6 +1873,7 @@ int main(void)
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_only_some_exit_statuses_are_a_crash),
+		cmocka_unit_test(test_events_tell_a_crash_before_a_quick_restart),
 		cmocka_unit_test(test_a_missed_end_is_no_crash_before_docker_has_answered),
 		cmocka_unit_test(test_a_driver_learns_that_there_are_no_events_until_now),
 		cmocka_unit_test(test_a_crashed_container_reserves_no_name),

@@ -19,7 +19,7 @@
 #include "agent/base/util.h"
 #include "agent/sources/services/command.h"
 #include "agent/sources/services/service.h"
-#include "agent/sources/services/unit_offer.h"
+#include "agent/sources/services/unit_report.h"
 #include "client.h"
 #include "tools/vipctl/offer/crash.h"
 #include "tools/vipctl/offer/drain.h"
@@ -423,7 +423,7 @@ static bool keep_crashed(const struct service_options *s, const char *path, cons
 	if (tell(path, offer_file_write(path, marked, false)))
 		return false;
 	fprintf(stderr,
-		"vipctl: %s has crashed, so %s is down unless it has another instance; to remove it, "
+		"vipctl: %s has crashed, so it stays listed as a backend of %s; to remove it, "
 		"run: vipctl withdraw %s --port=%u\n",
 		crashed, s->vip, s->vip, port_of(path));
 	return true;

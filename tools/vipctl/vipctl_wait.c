@@ -17,6 +17,8 @@
 /* A backend must be fit for so long without a break. vipd may not have noticed yet that a program has restarted, and the other
  * nodes need a moment to use the new backend before the old one goes. */
 #define STEADY_FOR NSEC_PER_SEC
+/* A crashed backend must stay down for this long. Somebody may have started it just now, which vipd has not seen yet. */
+#define DOWN_FOR (2 * NSEC_PER_SEC)
 #define CONNECT_TIMEOUT_MS 3000L
 
 /* Returns what vipd is asked about: `text`, with an address in place of a host's name or of nothing. NULL: it is wrong (told). */
@@ -57,6 +59,14 @@ static bool is_reachable(json_object *vip, json_object *backend)
 	return code == CURLE_OK;
 }
 
+static char *describe(json_object *vip, json_object *backend, const char *problem, const char *fix)
+{
+	char buf[ENDPOINT_STRLEN];
+
+	return xasprintf("%s of %s: %s%s%s", endpoint_of(backend, buf), get_text(vip, "vip", "?"),
+		problem, fix ? ". Fix: " : "", str_or(fix, ""));
+}
+
 /*
  * Returns why a backend in `vips` is not fit, or NULL if all are; caller frees. A name has a VIP for each address family, and an
  * instance is fit if it is so in one of them. With `connects`, this host must also reach it.
@@ -75,7 +85,6 @@ static char *find_cause(json_object *vips, bool connects)
 				get_text(b, "port", ""));
 			AUTO_FREE char *cause = NULL;
 			json_object *earlier = NULL;
-			char buf[ENDPOINT_STRLEN];
 
 			if (json_object_object_get_ex(causes, key, &earlier) && !earlier)
 				continue;
@@ -85,9 +94,7 @@ static char *find_cause(json_object *vips, bool connects)
 				      "hosts";
 			}
 			if (problem)
-				cause = xasprintf("%s of %s: %s%s%s", endpoint_of(b, buf),
-					get_text(vip, "vip", "?"), problem, fix ? ". Fix: " : "",
-					str_or(fix, ""));
+				cause = describe(vip, b, problem, fix);
 			if (!problem || !earlier)
 				put_string(causes, key, cause);
 		}
@@ -118,8 +125,19 @@ static char *explain_absence(const struct options *o, const char *query)
 		query);
 }
 
-/* Asks once. Returns the exit status if waiting cannot help (told). Otherwise *ret_cause is NULL if the backends are fit. */
-static int look(const struct options *o, const char *query, bool connects, char **ret_cause)
+struct obstacle {
+	char *cause;     /* NULL if the backends are fit. */
+	bool stays_down; /* The cause is a crashed backend that nothing will restart. */
+};
+
+static void obstacle_done(struct obstacle *x)
+{
+	free(x->cause);
+	*x = (struct obstacle){};
+}
+
+/* Asks once, and adds to *x. Returns the exit status if the query is wrong (told). */
+static int look(const struct options *o, const char *query, bool connects, struct obstacle *x)
 {
 	AUTO_JSON json_object *vips = client_get(o->socket, "/v1/table?brief=wait&q=", query);
 
@@ -130,35 +148,44 @@ static int look(const struct options *o, const char *query, bool connects, char 
 			query);
 		return STATUS_USAGE;
 	}
+	FOR_ITEMS (vip, vips)
+		FOR_ITEMS (b, get(vip, "backends"))
+			if (get_bool(b, "stays_down") && !x->stays_down) {
+				free(x->cause);
+				*x = (struct obstacle){describe(vip, b, get_text(b, "problem", "?"),
+							       get_text(b, "fix", NULL)),
+					true};
+			}
+	if (x->cause)
+		return 0;
 	if (!vips)
-		*ret_cause = xasprintf("vipd does not answer at %s", o->socket);
+		x->cause = xasprintf("vipd does not answer at %s", o->socket);
 	else
-		*ret_cause =
-			has_backends(vips) ? find_cause(vips, connects) : explain_absence(o, query);
+		x->cause = has_backends(vips) ? find_cause(vips, connects) : explain_absence(o, query);
 	return 0;
 }
 
-/* Waits until all queries are fit together. Returns as look(). */
-static int wait_for(
-	const struct options *o, json_object *queries, nsec_t deadline, char **ret_cause)
+/* Waits until all queries are fit together, or waiting cannot help. Returns as look(). */
+static int wait_for(const struct options *o, json_object *queries, nsec_t deadline, struct obstacle *x)
 {
-	nsec_t fit_since = 0;
+	nsec_t fit_since = 0, down_since = 0;
 
 	for (;; usleep(ASK_EVERY_US)) {
 		bool is_last = fit_since && now_ns() >= fit_since + STEADY_FOR;
 
-		free(STEAL(*ret_cause));
+		obstacle_done(x);
 		FOR_ITEMS (query, queries) {
-			int status = *ret_cause ? 0
-						: look(o, json_object_get_string(query), is_last,
-							  ret_cause);
+			int status = look(o, json_object_get_string(query), is_last, x);
 
 			if (status)
 				return status;
 		}
-		if (*ret_cause ? now_ns() >= deadline : is_last)
+		fit_since = x->cause ? 0 : fit_since ?: now_ns();
+		down_since = x->stays_down ? down_since ?: now_ns() : 0;
+		if (down_since && now_ns() >= down_since + DOWN_FOR)
 			return 0;
-		fit_since = *ret_cause ? 0 : fit_since ?: now_ns();
+		if (x->cause ? now_ns() >= deadline : is_last)
+			return 0;
 	}
 }
 
@@ -173,7 +200,7 @@ static int parse(const struct options *o, int argc, char **argv, json_object *qu
 		return status;
 	for (int i = 0; i < argc; i++) {
 		AUTO_FREE char *query = NULL;
-		AUTO_FREE char *ignored = NULL;
+		CLEANUP(obstacle_done) struct obstacle ignored = {};
 
 		if (strncmp(argv[i], "--timeout=", 10) == 0) {
 			if (parse_time(argv[i] + 10, timeout))
@@ -200,21 +227,23 @@ int run_wait(const struct options *o, int argc, char **argv)
 {
 	AUTO_JSON json_object *queries = json_object_new_array(),
 			      *answer = json_object_new_object();
-	AUTO_FREE char *cause = NULL;
+	CLEANUP(obstacle_done) struct obstacle x = {};
 	unsigned long timeout = TIMEOUT_DEFAULT;
 	int status = parse(o, argc, argv, queries, &timeout);
 
 	if (!status)
-		status = wait_for(o, queries, now_ns() + timeout * NSEC_PER_SEC, &cause);
+		status = wait_for(o, queries, now_ns() + timeout * NSEC_PER_SEC, &x);
 	if (status)
 		return status;
-	put_bool(answer, "ready", !cause);
-	put_string(answer, "problem", cause);
+	put_bool(answer, "ready", !x.cause);
+	put_string(answer, "problem", x.cause);
 	if (o->json)
 		print_json(answer);
-	else if (cause)
-		fprintf(stderr, "vipctl: not ready after %lu s: %s\n", timeout, disarm(cause));
+	else if (x.stays_down)
+		fprintf(stderr, "vipctl: not ready, and nothing will restart it: %s\n", disarm(x.cause));
+	else if (x.cause)
+		fprintf(stderr, "vipctl: not ready after %lu s: %s\n", timeout, disarm(x.cause));
 	else
 		puts("Ready.");
-	return cause != NULL;
+	return x.cause != NULL;
 }

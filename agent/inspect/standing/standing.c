@@ -211,6 +211,9 @@ static void decide(struct standing *s)
 	bool may_work = false, answers = false, misses;
 
 	s->crashing_host = readiness_crash_loop(s->in->readiness, s->vip, s->in->now);
+	for (size_t i = 0; i < s->vip->n_backends && !s->crashing_host; i++)
+		if (notes_or_none(s->vip->backends[i].notes)->crash == CRASH_LOOPS)
+			s->crashing_host = &s->vip->backends[i].agent;
 	misses = s->crashing_host != NULL;
 	s->verdict = s->coarse = VERDICT_DOWN;
 	for (size_t i = 0; !s->obstacle && i < s->vip->n_backends; i++) {

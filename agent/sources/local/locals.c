@@ -116,11 +116,6 @@ static void set_unheard(struct offered_list *l, bool unheard)
 		l->list[i].lease.unheard = unheard;
 }
 
-static bool others_serve(const void *services, const struct offered *o)
-{
-	return services_others_serve_vip(services, o);
-}
-
 static void read_local(void *userdata)
 {
 	struct local *l = userdata;
@@ -130,11 +125,10 @@ static void read_local(void *userdata)
 		.zone = l->all->config->services_zone,
 		.offer_all = l->all->config->offer_all,
 		.before = &l->list,
+		.known = node,
 		.to = &fresh,
 		.now = now_ns(),
-		.holds_before = l->holds,
-		.others_serve = others_serve,
-		.others = l->all->services};
+		.holds_before = l->holds};
 
 	/* Read this node's addresses anew, because a container's network may have been created a moment ago. */
 	if (l->driver->needs_node)

@@ -76,6 +76,7 @@ static struct offered describe(const struct request *q, const char *problem)
 	struct arena *arena = q->r->arena;
 	struct offered o = {.protocol = IPPROTO_TCP,
 		.state = q->i->state,
+		.follows_crash = q->i->follows_crash,
 		.owner = printable(arena, q->i->owner, SERVICE_OWNER_MAX),
 		.origin = printable(arena, q->i->origin, SERVICE_ORIGIN_MAX),
 		.problem = problem ? printable(arena, problem, SERVICE_PROBLEM_MAX) : NULL};

@@ -60,6 +60,7 @@ struct tagged {
 	enum offered_state state;
 	const char *problem; /* Why the instance has this `state`. It may be NULL. */
 	enum hold hold;
+	bool follows_crash; /* As in struct run_report. */
 	int weight; /* The weight to use unless a tag sets one; 0 if the program gives none. */
 };
 

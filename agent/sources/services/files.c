@@ -10,7 +10,7 @@
 #include "agent/base/disarm.h"
 #include "agent/base/text.h"
 #include "agent/sources/services/command.h"
-#include "agent/sources/services/unit_offer.h"
+#include "agent/sources/services/unit_report.h"
 
 /* The most service files that are read from one folder. */
 #define FILES_MAX 1000

@@ -432,38 +432,6 @@ const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n)
 	return lists;
 }
 
-static bool has_route(const struct offered *o, const char *route)
-{
-	for (const char *at = NULL; *route && (at = offered_next_route(o, at));)
-		if (strcspn(at, " ") == strlen(route) && str_starts_with(at, route))
-			return true;
-	return false;
-}
-
-bool hosts_serve_vip(const struct hosts *h, const struct offered *o)
-{
-	/* A VIP that vipd has made up changes with the labels, so its site stands for it. */
-	const char *first =
-		strstr(o->vip, ".routes:") ? str_or(offered_next_route(o, NULL), "") : "";
-	AUTO_FREE char *route = xstrndup(first, strcspn(first, " "));
-	const char *sign = *route ? route : o->vip;
-
-	for (size_t i = 0; i < h->n; i++) {
-		const struct document *d = h->list[i].document;
-		CLEANUP(offered_done) struct offered_list l = {0};
-
-		/* Most documents lack the VIP's text, and need not be parsed. */
-		if (counts(&h->list[i]) && h->list[i].renews &&
-			memmem(d->bytes, d->n, sign, strlen(sign)))
-			offered_from_text(&l, d->bytes, d->n);
-		for (size_t k = 0; k < l.n; k++)
-			if (offered_is_well(&l.list[k]) && (offered_have_same_vip(&l.list[k], o) ||
-								   has_route(&l.list[k], route)))
-				return true;
-	}
-	return false;
-}
-
 size_t hosts_count_services(const struct hosts *h)
 {
 	size_t n = 0;

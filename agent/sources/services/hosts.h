@@ -66,8 +66,6 @@ bool hosts_have_news(const struct hosts *h);
 void hosts_offer(struct hosts *h, struct offering *to);
 /* Returns the claims of the trusted nodes, as lists without services. Valid until the next change. The caller frees the array. */
 const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n);
-/* Returns whether a node that is up offers the VIP of `o`, by a service that is well. */
-bool hosts_serve_vip(const struct hosts *h, const struct offered *o);
 size_t hosts_count_services(const struct hosts *h);
 /* Returns whether all nodes that offer something are trusted. A document may come before the overlay knows its node. */
 bool hosts_are_all_known(const struct hosts *h);

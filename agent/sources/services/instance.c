@@ -74,6 +74,22 @@ static void set_wanted(struct instance *in, const struct offered *o)
 	in->wanted = copy;
 }
 
+/* A reading of tags lists a container only while it runs. systemd's count of restarts goes on over the offers of a unit. */
+static void follow_run(struct instance *in)
+{
+	const struct offered *o = &in->wanted;
+	const bool has_crashed = o->state == OFFERED_CRASHED;
+
+	life_note(&in->life, SIGN_OFFER, o->stamp);
+	if (life_counts(&in->life, RESULT_UNIT, in->run_life) && (!o->owner || has_crashed))
+		return;
+	in->run_life = in->life.now;
+	in->run = (struct run_report){has_crashed ? RUN_CRASHED : RUN_MAY_START,
+		.follows_crash = o->follows_crash, .n_restarts = in->run.n_restarts};
+	if (o->unit)
+		snprintf(in->run.why, sizeof(in->run.why), "unit %.130s has failed", o->unit);
+}
+
 static bool has_no_pass_of_tags(const struct offered *o)
 {
 	return o->owner && (o->state == OFFERED_UNTRIED || o->state == OFFERED_NEVER_PASSED);
@@ -98,11 +114,7 @@ static void take_offer(struct instance *in, const struct offered *o)
 	set_wanted(in, o);
 
 	follow_lease(in);
-	life_note(&in->life, SIGN_OFFER, o->stamp);
-	if (!life_counts(&in->life, RESULT_UNIT, in->unit.life))
-		in->unit = (typeof(in->unit)){in->life.now,
-			.state = o->unit && o->state == OFFERED_CRASHED ? UNIT_CRASHED
-									: UNIT_MAY_START};
+	follow_run(in);
 	if (!had_check || !instance_check(in))
 		drop_results(
 			in, was_running && !o->options.primary ? OFFERED_PASSES : OFFERED_UNTRIED);
@@ -122,6 +134,7 @@ static void take_stored(struct instance *in, const struct offered *o)
 
 	set_wanted(in, o);
 	in->wanted.lease.unheard = true;
+	in->run.state = o->state == OFFERED_CRASHED ? RUN_CRASHED : RUN_MAY_START;
 	life_note(&in->life, SIGN_SOCKET, o->listener);
 	life_note(&in->life, SIGN_PROCESS, process_sign(o));
 	life_note(&in->life, SIGN_RUN, w->start.run);
@@ -162,7 +175,7 @@ static void take_boot(struct instance *in)
 	in->awaits_first_pass = has_no_pass_of_tags(o);
 }
 
-/* ---- ports, units and verdicts ---- */
+/* ---- ports, runs and verdicts ---- */
 
 /* Where there is no news, the last answer holds. A service may listen in only one family. */
 static unsigned int take_ports(
@@ -192,15 +205,40 @@ static unsigned int take_ports(
 	       check_rules_port(in, p->count_for_checks && port == SEEN_CLOSED, at);
 }
 
-static unsigned int take_unit(struct instance *in, enum unit_state state)
+static unsigned int take_run(struct instance *in, const struct run_report *news)
 {
-	if (state <= in->unit.state)
+	const struct run_report was = in->run;
+
+	if (news->state < was.state)
 		return 0;
-	in->unit.state = state;
-	if (state == UNIT_STARTED)
+	in->run.state = news->state;
+	in->run.is_final = news->is_final;
+	in->run.ended = news->ended;
+	if (*news->why)
+		memcpy(in->run.why, news->why, sizeof(news->why));
+	if (news->state >= RUN_CRASHED)
+		drop_results(in, OFFERED_UNTRIED);
+	if (news->state < RUN_ENDED)
 		return 0;
-	drop_results(in, OFFERED_UNTRIED);
-	return EFFECT_TELL;
+	return news->state != was.state || news->is_final != was.is_final ||
+			       strcmp(in->run.why, was.why) != 0
+		       ? EFFECT_TELL
+		       : 0;
+}
+
+/* systemd may restart a unit before vipd asks. Had the last run ended well, its ExecStop would have withdrawn the offer.
+ * So only a unit without that command, and with Restart=always, can be taken for crashed after an exit with 0. */
+static unsigned int take_unit(struct instance *in, const struct run_report *news)
+{
+	const bool has_restarted = in->knows_restarts && news->n_restarts > in->run.n_restarts;
+
+	/* The answer may be about an earlier run of a unit that has offered again meanwhile. */
+	if (!life_counts(&in->life, RESULT_UNIT, in->run_asked))
+		return 0;
+	in->knows_restarts = true;
+	in->run.n_restarts = news->n_restarts;
+	in->run.follows_crash |= has_restarted;
+	return take_run(in, news) | (has_restarted ? EFFECT_TELL : 0);
 }
 
 static unsigned int take_verdict(
@@ -246,13 +284,17 @@ unsigned int instance_take(
 		in->lease.process_ended = true;
 		return judge_lease(in);
 	case ON_UNIT_ASKED:
-		in->unit.asked = in->life.now;
+		in->run_asked = in->life.now;
 		break;
-	case ON_UNIT_TOLD: /* The answer may be about an earlier run of a unit that has offered again meanwhile. */
-		return life_counts(&in->life, RESULT_UNIT, in->unit.asked) ? take_unit(in, e->unit)
-									   : 0;
-	case ON_UNIT_KNOWN:
-		return take_unit(in, e->unit);
+	case ON_UNIT_TOLD:
+		return take_unit(in, &e->run);
+	case ON_RUN_KNOWN:
+		return take_run(in, &e->run);
+	case ON_LOOPS:
+		if (in->keeps_crashing == e->loops)
+			break;
+		in->keeps_crashing = e->loops;
+		return EFFECT_TELL;
 	case ON_VERDICT:
 		return take_verdict(in, &e->verdict.words, e->verdict.standby_socket);
 	case ON_CHECK_SET:
@@ -283,31 +325,42 @@ unsigned int instance_take(
 
 /* ---- what others are told ---- */
 
-static struct offered tell_crashed_unit(
-	const struct instance *in, char why[static SERVICE_PROBLEM_MAX + 1])
+/* Its port may be another program's by now, so it has no check and no lease. */
+static struct offered tell_crashed(const struct instance *in)
 {
-	const struct offered *wanted = &in->wanted;
-	struct offered o = offered_after_crash(wanted, why);
+	struct offered o = in->wanted;
 
-	snprintf(why, SERVICE_PROBLEM_MAX + 1, "unit %.150s has failed", wanted->unit);
-	o.outlasts_others = wanted->state != OFFERED_CRASHED && !wanted->options.primary;
-	if (o.outlasts_others) {
-		o.options = wanted->options; /* All backends of a VIP must agree on some options. */
-		memcpy(o.host, wanted->host, sizeof(o.host)); /* Its site stays, and is down. */
+	if (o.state != OFFERED_CRASHED || o.unit) {
+		o.outlasts_others = !o.options.primary;
+		o.problem = (char *)in->run.why;
 	}
+	if (o.options.primary) {
+		o.options = (struct backend_options){.elsewhere = o.options.elsewhere};
+		*o.host = '\0';
+	}
+	o.state = OFFERED_CRASHED;
+	o.crash = in->run.is_final ? CRASH_FINAL : CRASH_NO_NEWS;
+	o.check = nullptr;
+	o.check_port = (struct check_port){};
+	o.backup_if_primary = o.unclear = false;
+	o.container = (struct container_port){};
+	o.lease = (struct lease){};
 	return o;
 }
 
-struct offered instance_tell(const struct instance *in, char why[static SERVICE_PROBLEM_MAX + 1])
+struct offered instance_tell(const struct instance *in)
 {
 	const struct checked *c = &in->check;
-	struct offered o = in->unit.state >= UNIT_CRASHED ? tell_crashed_unit(in, why) : in->wanted;
+	struct offered o = in->wanted;
 
+	if (instance_is_crashed(in))
+		return tell_crashed(in);
+	o.crash = in->keeps_crashing ? CRASH_LOOPS : CRASH_NO_NEWS;
 	o.listens_only6 = in->listens_only6;
 	memcpy(o.targets, in->targets, sizeof(o.targets));
 	o.lease.process = in->lease.process;
 	o.lease.ended = in->lease.ended;
-	if (in->lease.ended)
+	if (in->lease.ended || in->run.state == RUN_ENDED)
 		o.state = OFFERED_STOPPING;
 	if (!instance_check(in))
 		return o;

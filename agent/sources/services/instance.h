@@ -5,7 +5,7 @@
  * instance_take() changes it. Checks, leases, units and the keeper of primaries deliver events; the node's document and
  * its state file are derived by instance_tell(). Pure.
  *
- * check_rules.h has the rules for checks, leases.h those for chosen ports, and units.h those for units.
+ * check_rules.h has the rules for checks, leases.h those for chosen ports, and losses.h those for crashes.
  */
 #include "agent/sources/services/attempt.h"
 #include "agent/sources/services/life.h"
@@ -72,13 +72,6 @@ enum port_seen : uint8_t {
 	SEEN_CLOSED,
 };
 
-enum unit_state : uint8_t {
-	UNIT_MAY_START,
-	UNIT_STARTED,
-	UNIT_CRASHED,
-	UNIT_GONE, /* The unit was stopped, or another instance has replaced it. Its offer is left out. */
-};
-
 struct instance {
 	/* What the user has written, as the last reading found it. The record owns the texts. */
 	struct offered wanted;
@@ -99,11 +92,10 @@ struct instance {
 		bool process_ended;
 		bool ended; /* The service gets no connections. */
 	} lease;
-	struct {
-		life_stamp life,
-			asked; /* The lives of `state`, and of the last question to systemd. */
-		enum unit_state state;
-	} unit;
+	struct run_report run;
+	life_stamp run_life, run_asked; /* The lives of `run`, and of the last question to systemd. */
+	bool knows_restarts;            /* `run.n_restarts` is from systemd. */
+	bool keeps_crashing;
 
 	/* What the rules for primaries have concluded (primary/own_server.h). */
 	struct primary_words verdict;
@@ -119,8 +111,9 @@ enum instance_event_kind : uint8_t {
 	ON_PROCESS_FOUND, /* `process` is all zero if the search has failed. */
 	ON_PROCESS_ENDED,
 	ON_UNIT_ASKED,
-	ON_UNIT_TOLD, /* `unit` is systemd's answer to that question. */
-	ON_UNIT_KNOWN, /* `unit` is from the state file, or another instance has replaced this one. */
+	ON_UNIT_TOLD, /* `run` is systemd's answer to that question. */
+	ON_RUN_KNOWN, /* `run` is from Docker or the state file, or another instance has replaced this one. */
+	ON_LOOPS,
 	ON_VERDICT,
 	/* Send ON_SOCKET before each of the events from here on, except ON_SLOTS. */
 	ON_CHECK_SET,  /* The check is new, edited, or has another target. */
@@ -146,7 +139,8 @@ struct instance_event {
 		} ports;
 		uint64_t socket;
 		struct process process;
-		enum unit_state unit;
+		struct run_report run;
+		bool loops;
 		struct {
 			struct primary_words words;
 			uint64_t standby_socket;
@@ -181,12 +175,12 @@ void instance_free(struct instance *in);
 unsigned int instance_take(
 	struct instance *in, const struct instance_event *e, struct event_time at);
 
-/* Returns the service as the document and the state file have it. Its texts belong to the instance, and to `why`. */
-struct offered instance_tell(const struct instance *in, char why[static SERVICE_PROBLEM_MAX + 1]);
+/* Returns the service as the document and the state file have it. Its texts belong to the instance. */
+struct offered instance_tell(const struct instance *in);
 
 static inline bool instance_is_crashed(const struct instance *in)
 {
-	return in->wanted.state == OFFERED_CRASHED || in->unit.state >= UNIT_CRASHED;
+	return in->run.state >= RUN_CRASHED;
 }
 
 /* Returns the check that is to run, or NULL. */

@@ -57,6 +57,25 @@ static void move_kind(struct instances *to, struct instances *from, bool are_tag
 			*ARRAY_ADD(to->list, to->n) = STEAL(from->list[i]);
 }
 
+/* Moves the instances of containers that have ended, but not in order. A replaced one is left to go. */
+static void move_ended(
+	struct instances *to, struct instances *from, const struct offered_list *reading)
+{
+	for (const struct ending *e = reading->endings;
+		e && e < reading->endings + reading->n_endings; e++)
+		for (size_t i = 0; i < from->n; i++) {
+			struct instance *in = from->list[i];
+			const struct origin_parts of = origin_split(in ? in->wanted.origin : nullptr);
+
+			if (!of.n_id || of.n_id != strlen(e->id) || strncmp(of.id, e->id, of.n_id) != 0 ||
+				in->run.state == RUN_GONE || in->wanted.state == OFFERED_MISTAKEN)
+				continue;
+			(void)instance_take(in, &(struct instance_event){ON_RUN_KNOWN, .run = e->run},
+				(struct event_time){});
+			*ARRAY_ADD(to->list, to->n) = STEAL(from->list[i]);
+		}
+}
+
 struct instances instances_read(
 	struct instances *all, const struct offered_list *reading, bool are_tagged)
 {
@@ -74,6 +93,7 @@ struct instances instances_read(
 	}
 	if (!are_tagged)
 		move_kind(&next, all, true);
+	move_ended(&next, all, reading);
 	move_kind(&ended, all, are_tagged);
 	free(all->list);
 	*all = next;
@@ -83,9 +103,8 @@ struct instances instances_read(
 void instances_tell(const struct instances *all, struct offered_list *to)
 {
 	EACH_INSTANCE (in, all)
-		if (in->unit.state != UNIT_GONE) {
-			char why[SERVICE_PROBLEM_MAX + 1];
-			const struct offered o = instance_tell(in, why);
+		if (in->run.state != RUN_GONE) {
+			const struct offered o = instance_tell(in);
 
 			(void)offered_add_copy(to, &o);
 		}

@@ -18,11 +18,11 @@ void instances_done(struct instances *all);
 
 /* Adds an instance from the state file. */
 struct instance *instances_add_stored(struct instances *all, const struct offered *o);
-/* Takes a whole reading of the files, or with `are_tagged` of the tags. Returns the instances that it lacks, which the
- * caller frees. */
+/* Takes a whole reading of the files, or with `are_tagged` of the tags. Returns the instances that are neither among
+ * its services nor its endings. The caller frees them. */
 [[nodiscard]] struct instances instances_read(
 	struct instances *all, const struct offered_list *reading, bool are_tagged);
-/* Adds the instances to a list, except the offers of units that have gone. */
+/* Adds the instances to a list, except those that have gone. */
 void instances_tell(const struct instances *all, struct offered_list *to);
 
 /* Calls instance_take() with the present time. */

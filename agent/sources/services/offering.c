@@ -296,6 +296,7 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		.is_ipv6_spare = is_ipv6_spare(node, o),
 		.sick = o->sick,
 		.crashed = o->state == OFFERED_CRASHED,
+		.crash = o->crash,
 		.container = o->container,
 		.origin = {.instance = o->origin,
 			.owner = o->owner,

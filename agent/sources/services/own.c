@@ -6,15 +6,17 @@
 #include <sys/inotify.h>
 #include <time.h>
 
+#include "agent/base/array.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
 #include "agent/sources/services/claims.h"
 #include "agent/sources/services/leases.h"
+#include "agent/sources/services/losses.h"
 #include "agent/sources/services/units.h"
 
-/* The head of the state file. A line "boot ID" follows, and then what offered_to_state() and units_to_state()
- * write. */
+/* The head of the state file. A line "boot ID" follows, and then what offered_to_state(), units_to_state() and
+ * losses_to_state() write. */
 #define FORMAT "vipd own-services 1"
 /* Service files are read this long after the last inotify event, because an editor causes several events for one
  * change. */
@@ -33,6 +35,7 @@ struct own_services {
 	const struct hosts *hosts;
 	struct programs programs;
 	struct instances instances;
+	struct losses losses;
 	/* The last reading of the files, and what is derived from the instances, with the names that their owners
 	 * reserve. */
 	struct offered_list files, all;
@@ -42,7 +45,7 @@ struct own_services {
 	struct units *units;
 	struct mistakes mistakes;
 	int inotify;
-	sd_event_source *io, *settle, *look, *claim_ends, *check_leases;
+	sd_event_source *io, *settle, *look, *claim_ends, *check_leases, *calm;
 	/* The checksum of the linked files (service_files_links()) when they were last read, and last polled. */
 	uint64_t links_read, links_seen;
 	struct state_file *file;
@@ -64,6 +67,7 @@ static void save(struct own_services *o)
 
 	fprintf(f, "boot %s\n%s", boot_id(), services);
 	units_to_state(&o->instances, f);
+	losses_to_state(&o->losses, f);
 	fclose(f);
 	if (o->saved ? strcmp(o->saved, text) == 0 : o->all.n == 0)
 		return;
@@ -118,6 +122,8 @@ static void load(struct own_services *o, const char *path)
 		if (!service->owner)
 			(void)offered_add_copy(&o->files, &in->wanted);
 	}
+	losses_from_state(&o->losses, o->saved);
+	(void)losses_follow(&o->losses, &o->instances, 0);
 }
 
 /* ---- deriving the list ---- */
@@ -141,6 +147,18 @@ static void derive(struct own_services *o)
 	o->all = all;
 }
 
+/* Returns whether an instance has something else to tell. */
+static bool follow_runs(struct own_services *o)
+{
+	const uint64_t now = wall_us();
+	const bool has_changed = losses_follow(&o->losses, &o->instances, now);
+	const uint64_t calm = losses_next(&o->losses);
+
+	timer_at(o->calm, calm ? now_ns() + (calm > now ? calm - now : 0) * 1000 : UINT64_MAX);
+	units_follow(o->units);
+	return has_changed;
+}
+
 static void tell(void *userdata)
 {
 	struct own_services *o = userdata;
@@ -148,7 +166,7 @@ static void tell(void *userdata)
 	(void)leases_check(&o->instances);
 	timer_at(o->check_leases,
 		leases_are_watched(&o->instances) ? now_ns() + LEASES_CHECK_EVERY : UINT64_MAX);
-	(void)units_follow(o->units);
+	(void)follow_runs(o);
 	derive(o);
 	o->known |= checks_are_tried(o->checks) && !o->awaits_tagged;
 	if (o->known)
@@ -170,9 +188,12 @@ void own_services_set_tagged(
 	CLEANUP(offered_done) struct offered_list tagged = {0};
 	struct instances ended;
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n; i++) {
 		for (size_t k = 0; k < lists[i]->n; k++)
 			(void)offered_add_copy(&tagged, &lists[i]->list[k]);
+		for (size_t k = 0; k < lists[i]->n_endings; k++)
+			*ARRAY_ADD(tagged.endings, tagged.n_endings) = lists[i]->endings[k];
+	}
 	ended = instances_read(&o->instances, &tagged, true);
 	instances_done(&ended);
 	o->awaits_tagged = false;
@@ -212,7 +233,7 @@ void own_services_follow_ports(
 			checks_follow(o->checks, in, effects);
 			has_changed |= effects & EFFECT_TELL;
 		}
-	if (has_changed || units_follow(o->units))
+	if (has_changed || follow_runs(o))
 		tell(o);
 }
 
@@ -224,7 +245,7 @@ static void on_units(void *userdata)
 	tell(o);
 }
 
-static int on_claim_ends(sd_event_source *source, uint64_t usec, void *userdata)
+static int on_time_to_tell(sd_event_source *source, uint64_t usec, void *userdata)
 {
 	tell(userdata);
 	return 0;
@@ -417,7 +438,8 @@ int own_services_new(sd_event *loop, const struct config *config, const struct n
 	o->io = loop_watch(loop, inotify, on_inotify, o);
 	o->settle = loop_timer(loop, on_settled, o);
 	o->look = loop_timer(loop, on_look, o);
-	o->claim_ends = loop_timer(loop, on_claim_ends, o);
+	o->claim_ends = loop_timer(loop, on_time_to_tell, o);
+	o->calm = loop_timer(loop, on_time_to_tell, o);
 	o->check_leases = loop_timer(loop, on_check_leases, o);
 	/* The folder gets the mode that tmpfiles.conf gives it, in spite of the umask. */
 	if (*config->offers_dir && mkdir(config->offers_dir, 0755) == 0)
@@ -436,11 +458,13 @@ struct own_services *own_services_free(struct own_services *o)
 	sd_event_source_disable_unref(o->look);
 	sd_event_source_disable_unref(o->claim_ends);
 	sd_event_source_disable_unref(o->check_leases);
+	sd_event_source_disable_unref(o->calm);
 	close(o->inotify);
 	checks_free(o->checks);
 	units_free(o->units);
 	state_file_free(o->file);
 	instances_done(&o->instances);
+	losses_done(&o->losses);
 	offered_done(&o->files);
 	offered_done(&o->all);
 	mistakes_done(&o->mistakes);

@@ -56,6 +56,7 @@ void offered_done(struct offered_list *l)
 		free(l->claims[i].what);
 	}
 	free(l->claims);
+	free(l->endings);
 	*l = (struct offered_list){0};
 }
 
@@ -134,29 +135,6 @@ bool offered_add_copy(struct offered_list *l, const struct offered *o)
 		return true;
 	offered_free_texts(&copy);
 	return false;
-}
-
-struct offered offered_after_crash(const struct offered *o, const char *why)
-{
-	struct offered rest = {.port = o->port,
-		.protocol = o->protocol,
-		.since = o->since,
-		.state = OFFERED_CRASHED,
-		.address = o->address,
-		.options.elsewhere = o->options.elsewhere,
-		.owner = o->owner,
-		.origin = o->origin,
-		.routes = o->routes,
-		.routers = o->routers,
-		.problem = (char *)why,
-		.family = o->family,
-		.file = o->file,
-		.unit = o->unit,
-		.stamp = o->stamp};
-
-	memcpy(rest.name, o->name, sizeof(rest.name));
-	memcpy(rest.vip, o->vip, sizeof(rest.vip));
-	return rest;
 }
 
 bool offered_have_same_vip(const struct offered *a, const struct offered *b)
@@ -767,6 +745,8 @@ static const char *const lease_terms[] = {
 	[LEASE_DAEMON] = "daemon",
 };
 
+static const char *const crash_words[] = {[CRASH_LOOPS] = "loops", [CRASH_FINAL] = "final"};
+
 static void write_lease(FILE *f, const struct lease *lease, bool own)
 {
 	fprintf(f, "lease %s\n", lease_terms[lease->term]);
@@ -879,6 +859,7 @@ static char *to_text(const struct offered_list *l, bool own, size_t room)
 			write_lease(f, &o->lease, own);
 		if (o->sick)
 			fputs(SICK_LINE "\n", f);
+		write_remark(f, "crash", crash_words[o->crash], &room);
 	}
 	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
 		fprintf(f, "claim %s %s %" PRIu64 " %" PRIu64 "\n", c->owner, c->what, c->since,
@@ -1081,6 +1062,10 @@ static bool take_detail(struct offered *o, const char *line, bool own)
 		o->listens_only6 = true;
 	else if (strcmp(line, SICK_LINE) == 0)
 		o->sick = true;
+	else if (strcmp(line, "crash loops") == 0)
+		o->crash = CRASH_LOOPS;
+	else if (strcmp(line, "crash final") == 0)
+		o->crash = CRASH_FINAL;
 	else if (own && strcmp(line, IF_PRIMARY_LINE) == 0)
 		o->backup_if_primary = true;
 	else if (own && strncmp(line, "listener ", 9) == 0)

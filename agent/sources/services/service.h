@@ -47,7 +47,7 @@
  * counts. A mistake has those routers that lead to no backend.
  *
  * An instance that has crashed has the word "crashed". It has the line `why`, and a container `by`.
- * The result "stays" is for `outlasts_others`.
+ * The result "stays" is for `outlasts_others`. A last line "crash final" or "crash loops" tells enum crash_news.
  *
  * agent/base/ini.h has the syntax of the files. Pure.
  */
@@ -87,8 +87,7 @@ enum offered_state {
 	/* Only of tagged services. These pass if they have no check, and have never passed if one says no. */
 	OFFERED_STOPPING,
 	OFFERED_MISTAKEN, /* it is no service; `vip` and `problem` tell of a tag */
-	/* A container or a unit has crashed. It gets no connections, and is in the table only while its VIP has no other
-	 * backend, unless it has `outlasts_others`. */
+	/* A container or a unit has crashed (losses.h). It gets no connections. */
 	OFFERED_CRASHED,
 };
 
@@ -158,9 +157,11 @@ struct offered {
 	bool listens_only6;
 	bool sick; /* Its check fails, and the server itself has said that it does not serve. */
 	struct lease lease;
-	/* A crashed unit has not withdrawn this offer. So it is listed beside other hosts' backends too, and degrades the VIP. */
+	/* It has crashed, and is listed beside other backends, too. A primary's offer is not, since it lacks its options. */
 	bool outlasts_others;
+	enum crash_news crash;
 	/* Only its own node knows the rest. */
+	bool follows_crash; /* as in struct run_report */
 	uint64_t file; /* a hash of the path */
 	unsigned int line;
 	char *unit;     /* The systemd unit that has offered it, or NULL. Owned by the list. */
@@ -178,6 +179,30 @@ struct offered {
 	struct container_port container;
 	struct service_key targets
 		[2]; /* where a DNAT rule leads from its port, in IPv4 and IPv6; zero: nowhere */
+};
+
+enum run_state : uint8_t {
+	RUN_MAY_START,
+	RUN_STARTED,
+	RUN_ENDED, /* The runtime has not told yet how. */
+	RUN_CRASHED,
+	RUN_GONE, /* The unit was stopped, or another instance has replaced this one. It is left out. */
+};
+
+/* What systemd or Docker says about the present run of a unit or container. */
+struct run_report {
+	enum run_state state;
+	bool follows_crash;  /* The run before this one has crashed. */
+	bool is_final;       /* Nothing will start it again. */
+	uint32_t n_restarts; /* Only systemd tells that. */
+	uint64_t ended;      /* In microseconds since 1970; 0 if that is not known. */
+	char why[SERVICE_PROBLEM_MAX + 1];
+};
+
+/* A container that has instances, but is no longer listed as running. */
+struct ending {
+	char id[LEASE_ID_MAX + 1];
+	struct run_report run;
 };
 
 struct claim {
@@ -199,6 +224,8 @@ struct offered_list {
 	size_t n_mistaken;    /* of `n` */
 	size_t n_claims;
 	struct claim *claims;
+	size_t n_endings;
+	struct ending *endings; /* Only a reading of tags has them. */
 	struct offered_room old; /* what the sections need that the last reading had, too */
 	bool pushes_out; /* one of them has found no room */
 };
@@ -212,8 +239,6 @@ bool offered_add_copy(struct offered_list *l, const struct offered *o);
 /* Returns a copy that has texts of its own. */
 struct offered offered_copy(const struct offered *o);
 void offered_free_texts(struct offered *o);
-/* Returns what remains of a service after a crash: no check, options or lease. The texts still belong to `o` and `why`. */
-struct offered offered_after_crash(const struct offered *o, const char *why);
 /* Whether both want the same name or address, port and protocol, however these are spelled. */
 bool offered_have_same_vip(const struct offered *a, const struct offered *b);
 /* Whether its check passes, if it has one, and it is not known to end. */

@@ -499,11 +499,6 @@ struct source *services_source(struct services *s)
 	return &s->source;
 }
 
-bool services_others_serve_vip(const struct services *s, const struct offered *o)
-{
-	return hosts_serve_vip(s->hosts, o);
-}
-
 size_t services_count(const struct services *s, size_t *ret_own)
 {
 	*ret_own = own_services_list(s->own)->n - own_services_list(s->own)->n_mistaken;

@@ -47,9 +47,6 @@ const struct instances *services_instances(const struct services *s);
 /* As own_services_deliver(). */
 void services_deliver(struct services *s, struct instance *in, struct instance_event e);
 
-/* See hosts_serve_vip(). */
-bool services_others_serve_vip(const struct services *s, const struct offered *o);
-
 /* How many services are offered, by this node and by all. */
 size_t services_count(const struct services *s, size_t *ret_own);
 /* What is wrong in this node's files; and how many services stay in their last good version because of it. */

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Finds the offers of systemd units that have crashed. Such a unit runs no ExecStop, so its file stays. While the port of
- * a unit's offer is closed, vipd asks systemd how the unit is. If it has failed, the offer is OFFERED_CRASHED, and it
- * goes when another instance works on this node.
+ * Asks systemd about the units that offer services. A unit that crashes runs no ExecStop, so its file stays. So vipd asks
+ * while the port of a unit's offer is closed, and after a crash to learn whether the unit will start again.
  *
  * A unit that is stopped while it starts runs no ExecStop either. So vipd also asks after each offer, until the unit has
  * started. If it was stopped instead, and its ExecStop would have withdrawn the offer, the offer goes.
@@ -18,13 +17,13 @@
 
 struct units;
 
-/* `all` must outlive the result. changed() is called when an offer has crashed or gone. */
+/* `all` must outlive the result. changed() is called after each answer that has news. */
 struct units *units_new(sd_event *loop, const struct instances *all,
 	void (*changed)(void *userdata), void *userdata);
 struct units *units_free(struct units *u); /* takes NULL; returns NULL */
 
-/* Call this when an instance has changed. Returns whether a crashed offer has gone, because another one works. */
-bool units_follow(struct units *u);
+/* Call this when an instance has changed. */
+void units_follow(struct units *u);
 
 /* Writes what must survive a restart of vipd, as lines "unit STAMP crashed|replaced". */
 void units_to_state(const struct instances *all, FILE *f);

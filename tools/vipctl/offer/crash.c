@@ -1,56 +1,63 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "tools/vipctl/offer/crash.h"
 
-#include "agent/base/program.h"
 #include "agent/base/util.h"
-#include "agent/sources/services/unit_offer.h"
+#include "agent/sources/services/unit_report.h"
 
-/* Returns the command's output, which is empty if it cannot run. Caller frees. */
-static char *output_of(const char *const *argv)
+/* The report points into the answer. */
+struct asked_unit {
+	sd_bus_message *answer;
+	struct unit_report report;
+};
+
+static void asked_unit_done(struct asked_unit *a)
 {
-	char *output = NULL;
-
-	(void)program_run(argv[0], argv, &output, NULL);
-	return output ?: xstrdup("");
+	unit_report_done(&a->report);
+	sd_bus_message_unref(a->answer);
 }
 
-static bool offer_unit_has_failed(const char *unit)
+static struct asked_unit ask(sd_bus *bus, const char *unit)
 {
-	AUTO_FREE char *shown = output_of((const char *[]){UNIT_OFFER_SHOW, unit, NULL});
+	CLEANUP(sd_bus_message_unrefp) sd_bus_message *question = unit_question(bus, unit);
+	sd_bus_message *answer = nullptr;
 
-	return unit_offer_has_failed(shown, unit);
+	if (question)
+		(void)sd_bus_call(bus, question, 0, nullptr, &answer);
+	return (struct asked_unit){answer, unit_report_read(answer)};
 }
 
 bool offer_unit_has_ended(const char *unit, const char *vip)
 {
-	AUTO_FREE char *shown = output_of((const char *[]){UNIT_OFFER_SHOW, unit, NULL});
+	CLEANUP(sd_bus_close_unrefp) sd_bus *bus = unit_connect();
+	CLEANUP(asked_unit_done) struct asked_unit a = ask(bus, unit);
 
-	return unit_offer_has_failed(shown, unit) ||
-	       unit_offer_course(shown, unit, vip) == UNIT_STOPPED;
+	return unit_has_failed(&a.report) || unit_was_stopped(&a.report, vip);
 }
 
 /* In ExecStopPost, a unit has also failed if its program has answered an orderly stop with an error, or too late. */
-static bool is_told_to_stop(const char *unit)
+static bool is_told_to_stop(sd_bus *bus, const struct unit_report *r)
 {
-	AUTO_FREE char *jobs = output_of(
-		(const char *[]){"systemctl", "list-jobs", "--no-legend", "--", unit, NULL});
+	AUTO_FREE char *type = nullptr;
 
-	return strstr(jobs, " stop ") || strstr(jobs, " restart ");
+	(void)sd_bus_get_property_string(bus, "org.freedesktop.systemd1", r->job,
+		"org.freedesktop.systemd1.Job", "JobType", nullptr, &type);
+	return str_equal(type, "stop") || str_equal(type, "restart");
 }
 
 char *offer_find_crash(const char *unit)
 {
-	AUTO_FREE char *own = xasprintf("%s.service", unit), *bound = NULL;
-	char *save = NULL;
+	AUTO_FREE char *own = xasprintf("%s.service", unit);
+	CLEANUP(sd_bus_close_unrefp) sd_bus *bus = unit_connect();
+	CLEANUP(asked_unit_done) struct asked_unit a = ask(bus, own);
 
-	if (!str_equal(getenv("SERVICE_RESULT"), "success") && offer_unit_has_failed(own) &&
-		!is_told_to_stop(own))
+	if (!str_equal(getenv("SERVICE_RESULT"), "success") && unit_has_failed(&a.report) &&
+		!is_told_to_stop(bus, &a.report))
 		return STEAL(own);
-	bound = output_of((const char *[]){
-		"systemctl", "show", "--property=BindsTo", "--value", "--", own, NULL});
-	for (char *other = strtok_r(bound, " \n", &save); other;
-		other = strtok_r(NULL, " \n", &save))
-		if (offer_unit_has_failed(other))
-			return xstrdup(other);
-	return NULL;
+	for (char **other = a.report.binds_to; other && *other; other++) {
+		CLEANUP(asked_unit_done) struct asked_unit bound = ask(bus, *other);
+
+		if (unit_has_failed(&bound.report))
+			return xstrdup(*other);
+	}
+	return nullptr;
 }
