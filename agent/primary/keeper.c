@@ -10,6 +10,7 @@
 #include "agent/base/checksum.h"
 #include "agent/base/log.h"
 #include "agent/base/loop.h"
+#include "agent/primary/minority.h"
 #include "agent/readiness/roles.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_label.h"
@@ -53,6 +54,9 @@ struct name {
 	nsec_t unchecked_at;
 	uint64_t unchecked_run; /* The last run that the holder's vipd had told by then. */
 	bool is_doubted; /* The server of record.progress waits for a standby, or lacks data. */
+	struct minority_name minority;
+	bool is_cut_off;  /* The holder is this node's, which is to say that it is cut off. */
+	bool in_minority; /* As in struct primary_view. */
 	/* When to send the record to the other nodes; 0 if their shared copy lacks nothing. */
 	nsec_t write_at;
 	/* The last term that was logged. Each new primary begins a new, numbered term. */
@@ -82,6 +86,7 @@ struct keeper {
 	/* When this node's network was first seen to work; 0 until then. */
 	nsec_t connected;
 	bool heard;
+	struct minority *minority;
 	/* The servers' roles may have changed, and checker_roles_changed() has not been called yet. */
 	bool changed;
 	sd_event_source *timer;
@@ -170,6 +175,8 @@ static struct primary_server describe(
 		.stale = notes->stale,
 		.drained = e->drained,
 		.forced = e->forced,
+		.deposed = notes->primary.deposed,
+		.history = notes->primary.history,
 		.in_kernel = e->in_kernel,
 		.system_id = notes->primary.system_id,
 		.start = notes->primary.start,
@@ -186,6 +193,7 @@ static struct primary_report report_new(const struct keeper *k, const struct nam
 		.view = {.any = true,
 			.heard = k->heard,
 			.restarted_unchecked = n && n->unchecked_at,
+			.in_minority = n && n->in_minority,
 			.waited = now_ns() >= k->started + PRIMARY_WAIT,
 			.cut_off = liveness_get_self(cluster_liveness(k->cluster)) !=
 				   GOSSIP_SELF_WELL}};
@@ -408,6 +416,7 @@ static void step_own(struct keeper *k, struct name *n, struct instance *in)
 
 	if (!s || !r.backends)
 		return;
+	own->is_cut_off = n->is_cut_off && s == r.outcome.holder;
 	own_server_watch(own, in, &n->record, &r.view, s, now_ns());
 	wrote = k->heard && import_old_state(n, &id, in);
 	if (node_owns(k->node, &r.backends[s - r.view.servers]->agent))
@@ -462,7 +471,48 @@ static void follow_restart(struct keeper *k, struct name *n, const struct primar
 	n->is_doubted = is_doubted;
 }
 
-static void step_name(struct keeper *k, struct name *n)
+/* Returns whether the holder is this node's, and some other server does not answer. */
+static bool misses_server(struct keeper *k, const struct primary_report *r)
+{
+	const struct primary_server *holder = r->outcome.holder;
+	bool misses = false;
+
+	if (!holder || r->view.any ||
+		!node_owns(k->node, &r->backends[holder - r->view.servers]->agent))
+		return false;
+	for (const struct primary_server *s = r->view.servers; s < r->view.servers + r->view.n;
+		s++) {
+		const struct overlay_node *host =
+			liveness_find(cluster_liveness(k->cluster), &s->id.address);
+
+		if (s != holder && !node_owns(k->node, &s->id.address) && !(host && host->leaving))
+			misses |= minority_misses(k->minority, &s->id);
+	}
+	return misses;
+}
+
+static void follow_minority(
+	struct keeper *k, struct name *n, const struct primary_report *r, nsec_t since)
+{
+	const struct primary_server *holder = r->outcome.holder;
+	const struct minority_news news = {since,
+		liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP),
+		holder && notes_or_none(r->backends[holder - r->view.servers]->notes)
+				  ->primary.cut_off,
+		primary_holder(r->record, &r->view)};
+	const bool refuses = minority_refuses(&n->minority, &news, now_ns());
+
+	n->is_cut_off =
+		minority_is_cut_off(&n->minority, since, since && misses_server(k, r), now_ns());
+	if (refuses && !n->in_minority)
+		log_warning("%s: refusing connections, since its primary is cut off from another "
+			    "server",
+			n->text);
+	k->changed |= refuses != n->in_minority;
+	n->in_minority = refuses;
+}
+
+static void step_name(struct keeper *k, struct name *n, nsec_t in_minority_since)
 {
 	CLEANUP(primary_report_done) struct primary_report r = report_of(k, n);
 	const struct primary_server *holder = r.outcome.holder;
@@ -470,6 +520,7 @@ static void step_name(struct keeper *k, struct name *n)
 	n->offered_at = now_ns();
 	n->was_served |= k->heard && holder && holder->passes && !holder->unwatched;
 	follow_restart(k, n, &r);
+	follow_minority(k, n, &r, in_minority_since);
 	if (!holder || !holder->shaky || holder->unwatched)
 		n->shaky_since = 0;
 	else if (!n->shaky_since)
@@ -508,13 +559,16 @@ static void update_heard(struct keeper *k)
 
 static void step_names(struct keeper *k)
 {
+	const nsec_t in_minority_since = minority_begin(k->minority);
+
 	if (!k->heard)
 		update_heard(k);
 	if (k->heard)
 		k->gateway = gateway_free(k->gateway);
 	for (size_t i = 0; i < k->n_names; i++)
 		if (k->names[i].vips[0])
-			step_name(k, &k->names[i]);
+			step_name(k, &k->names[i], in_minority_since);
+	minority_end(k->minority);
 }
 
 static void tell_judge(struct keeper *k)
@@ -642,6 +696,7 @@ int keeper_give(
 
 	primary_record_give(&n->record, server, (uint64_t)time(NULL), by);
 	k->heard = k->changed = n->is_author = true;
+	n->in_minority = false;
 	timer_at(k->timer, 0);
 	return write_record(k, n);
 }
@@ -655,6 +710,7 @@ struct keeper *keeper_new(sd_event *loop, const struct config *config, const str
 	struct keeper *k = xcalloc(1, sizeof(*k));
 
 	*k = (struct keeper){config, node, cluster, facts, checker, services, .started = now_ns()};
+	k->minority = minority_new(loop, cluster);
 	k->timer = loop_timer(loop, on_timer, k);
 	facts_each(facts, take_document, k);
 	facts_listen(facts, on_fact, k);
@@ -682,6 +738,7 @@ struct keeper *keeper_free(struct keeper *k)
 	for (size_t i = 0; i < k->n_names; i++)
 		name_done(&k->names[i]);
 	gateway_free(k->gateway);
+	minority_free(k->minority);
 	free(k->keys);
 	free(k->names);
 	sd_event_source_disable_unref(k->timer);

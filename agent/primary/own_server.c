@@ -56,6 +56,7 @@ void own_server_watch(struct own_server *own, const struct instance *in,
 		.elected = c->knows_standby && database_of(in->wanted.check, &file)->is_arbiter,
 		.late = c->attempt.late,
 		.run = c->attempt.run,
+		.parent = c->attempt.parent,
 		.position = c->attempt.position,
 		.at = now};
 	own->taken = c->attempt.at;
@@ -87,6 +88,7 @@ struct instance_event own_server_verdict(const struct own_server *own, const str
 		.astray = primary_is_served(outcome->state) && outcome->holder &&
 			  !outcome->holder->down &&
 			  (in_doubt || primary_may_follow_another(w, r, v, s, wall)),
+		.cut_off = own->is_cut_off,
 		.holds = standing == STANDING_HOLDS,
 		.replaced = standing >= STANDING_LOST};
 

@@ -13,7 +13,7 @@ struct own_server {
 	struct service_key id;
 	nsec_t taken; /* The time of the last attempt that was added to `watch`. */
 	struct primary_watch watch;
-	bool is_full;
+	bool is_full, is_cut_off; /* As in struct primary_words. */
 };
 
 /* Returns a server that begins with the instance's last verdict, which may be a stored one. `was_served` says that

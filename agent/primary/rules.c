@@ -254,6 +254,8 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 	if (has_conflict(r, v))
 		return (struct primary_outcome){
 			PRIMARY_CONFLICT, holder, find_holder(r, v, holder)};
+	if (holder && v->in_minority)
+		return (struct primary_outcome){PRIMARY_CUT_OFF, holder};
 	/* There is no usable primary. */
 	if (!holder || !holder->passes || holder->forced || primary_awaits_standby(r, v)) {
 		if (!other)
@@ -271,7 +273,7 @@ struct primary_outcome primary_decide(const struct primary_record *r, const stru
 
 /*
  * The roles other than ROLE_PRIMARY and ROLE_WAITING end a server's open connections. So a server gets one of them only
- * when another server is known to be the primary.
+ * when another server is known to be the primary, or may have become it beyond a cut.
  */
 enum role primary_role(const struct primary_record *r, const struct primary_view *v,
 	const struct primary_outcome *outcome, const struct primary_server *s)
@@ -282,6 +284,10 @@ enum role primary_role(const struct primary_record *r, const struct primary_view
 		return ROLE_PRIMARY;
 	if (!v->heard || !primary_record_term(r))
 		return primary_is_served(outcome->state) ? ROLE_STANDBY : ROLE_WAITING;
+	if (holds && outcome->state == PRIMARY_CUT_OFF)
+		return ROLE_CUT_OFF;
+	if (holds && s->deposed && !s->passes)
+		return ROLE_STANDBY;
 	if (holds)
 		return outcome->state == PRIMARY_CONFLICT ? ROLE_TIED : ROLE_WAITING;
 	return !v->any && works(v, s) && !s->drained ? ROLE_RIVAL : ROLE_STANDBY;
@@ -711,6 +717,9 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 	/* A failover tool's choice of this server overrules a primary whose vipd no longer reports its checks. */
 	bool overrules = w->last.elected && !w->n_doubled && !own->drained && holder &&
 			 holder->unwatched && !has_conflict(r, v);
+	/* The tool has chosen this server, which has been the holder's standby, even if no check has seen that. */
+	bool succeeds =
+		w->last.elected && holder && holder->history && w->last.parent == holder->history;
 
 	if (!v->heard)
 		return false;
@@ -735,7 +744,12 @@ bool primary_step(struct primary_watch *w, struct primary_record *r, const struc
 		w->standby_socket = w->last.socket;
 		return note_progress(w, r, v, own, wall) || wrote;
 	}
-	if (restarted && (works(v, holder) || (can_say_standby(w, r, own) && !w->last.elected))) {
+	if (succeeds && standing >= STANDING_LOST && (!holder->passes || holder->down)) {
+		primary_record_state(r, &own->id, false);
+		return true;
+	}
+	if (restarted && !succeeds &&
+		(works(v, holder) || (can_say_standby(w, r, own) && !w->last.elected))) {
 		primary_record_state(r, &own->id, true);
 		return true;
 	}

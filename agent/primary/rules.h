@@ -81,6 +81,8 @@ struct primary_server {
 	/* The server's vipd has not answered for HOSTS_STALE_AFTER, so the check's result is old. */
 	bool stale;
 	bool drained, forced;
+	bool deposed; /* These two are as in struct primary_words. */
+	uint64_t history;
 	/* The kernel sent the name's connections to this server when this vipd started. */
 	bool in_kernel;
 	uint64_t system_id; /* The identifier of the server's database; 0 if it is not known. */
@@ -97,6 +99,7 @@ struct primary_view {
 	bool cut_off; /* This node reaches too few other nodes to tell which of them are down. */
 	/* The holder's port was closed while its vipd did not answer, and nobody has accepted it since. */
 	bool restarted_unchecked;
+	bool in_minority; /* The holder may have been replaced, so this node refuses (minority.h). */
 };
 
 /* Returns whether a node that has just started may trust its records. `compared` says that it has got all records of
@@ -116,6 +119,7 @@ enum primary_state {
 	PRIMARY_UNTAKEN,   /* `other` passes, but has not taken the name. */
 	PRIMARY_UNCHECKED, /* The result of the holder's check is stale, and `other` passes. */
 	PRIMARY_CONFLICT,  /* `holder` and `other` have the same term. */
+	PRIMARY_CUT_OFF,   /* `holder` is in a minority, and misses another server. */
 };
 
 struct primary_outcome {
@@ -166,8 +170,9 @@ struct primary_attempt {
 	bool passed_before; /* The server has passed at some time since its host booted. */
 	/* The check asks a failover tool, so a pass means that the tool has chosen this server. */
 	bool elected;
-	bool late;    /* The check was slow: it took ATTEMPT_PROMPT or longer. */
-	uint64_t run; /* The run that the server has told, as in struct primary_start; or 0. */
+	bool late;       /* The check was slow: it took ATTEMPT_PROMPT or longer. */
+	uint64_t run;    /* The run that the server has told, as in struct primary_start; or 0. */
+	uint64_t parent; /* The `history` of the server that it has been a standby of; or 0. */
 	struct position position;
 	nsec_t at; /* When the result came. */
 };

@@ -56,11 +56,13 @@ enum reason {
 	REASON_FORCED_OUT = 1 << 27,
 	/* The backend's address is a spare one (notes.h), and this node reaches the same server by IPv4. */
 	REASON_SPARE_ADDRESS = 1 << 28,
+	REASON_CUT_OFF = 1 << 29, /* The primary may have been replaced beyond a cut. */
 };
 /* These reasons do not mean that anything is wrong with the backend. */
 #define REASONS_RESTING (REASON_STANDBY | REASON_BACKUP | REASON_FAR | REASON_SPARE_ADDRESS)
-#define REASONS_NOT_PRIMARY \
-	(REASON_UNMARKED | REASON_NO_PRIMARY | REASON_TIED | REASON_RIVAL | REASON_STANDBY)
+#define REASONS_NOT_PRIMARY                                                                  \
+	(REASON_UNMARKED | REASON_NO_PRIMARY | REASON_TIED | REASON_RIVAL | REASON_STANDBY | \
+		REASON_CUT_OFF)
 #define REASONS_OPTIONS (REASONS_NOT_PRIMARY | REASON_BACKUP | REASON_FAR)
 #define REASONS_HOST (REASON_HOST_DOWN | REASON_HOST_DEAD)
 #define REASONS_CLOSED (REASON_NOT_YET | REASON_STOPPED)
@@ -82,6 +84,7 @@ enum role : uint8_t {
 	ROLE_STANDBY,
 	ROLE_RIVAL,
 	ROLE_TIED,
+	ROLE_CUT_OFF,
 };
 
 /* A struct of zeros means that the backend works, and nothing speaks against it. */

@@ -4,8 +4,9 @@
 #include <sys/param.h>
 
 /* These reasons not only keep new connections from a server, but also end its open ones. */
-#define REASONS_CUT \
-	(REASON_HOST_DEAD | REASON_TIED | REASON_RIVAL | REASON_STANDBY | REASON_FORCED_OUT)
+#define REASONS_CUT                                                                           \
+	(REASON_HOST_DEAD | REASON_TIED | REASON_RIVAL | REASON_STANDBY | REASON_FORCED_OUT | \
+		REASON_CUT_OFF)
 
 static const struct backend_options *options_of(const struct vip *vip, size_t i)
 {
@@ -71,14 +72,14 @@ static void judge_non_primary(struct ruling *r, enum role role, bool vacant, uin
 {
 	static const uint32_t reasons[] = {[ROLE_STANDBY] = REASON_STANDBY,
 		[ROLE_RIVAL] = REASON_RIVAL,
-		[ROLE_TIED] = REASON_TIED};
+		[ROLE_TIED] = REASON_TIED,
+		[ROLE_CUT_OFF] = REASON_CUT_OFF};
 	const uint32_t check = REASON_TASK | REASON_CHECK_FAILS;
 
 	if (!vacant && role == ROLE_STANDBY)
 		r->reasons &= ~check;
-	else if (role != ROLE_RIVAL && role != ROLE_TIED &&
-		 (r->reasons & (check | REASON_HOST_DEAD) ||
-			 !(r->reasons & (closed | REASON_HOST_DOWN))))
+	else if (role < ROLE_RIVAL && (r->reasons & (check | REASON_HOST_DEAD) ||
+					      !(r->reasons & (closed | REASON_HOST_DOWN))))
 		r->reasons |= REASON_NO_PRIMARY;
 	r->reasons |= reasons[role];
 }

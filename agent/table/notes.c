@@ -22,6 +22,7 @@ static bool words_equal(const struct primary_words *a, const struct primary_word
 	return a->shaky == b->shaky && a->standby == b->standby && a->holds == b->holds &&
 	       a->behind == b->behind && a->astray == b->astray && a->replaced == b->replaced &&
 	       a->unclear == b->unclear && a->full == b->full && a->old == b->old &&
+	       a->history == b->history && a->deposed == b->deposed && a->cut_off == b->cut_off &&
 	       a->system_id == b->system_id && a->detached == b->detached && a->data == b->data &&
 	       primary_copy_equal(&a->copied, &b->copied) &&
 	       memcmp(&a->start, &b->start, sizeof(a->start)) == 0;
@@ -35,7 +36,8 @@ bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
 	b = notes_or_none(b);
 	return words_equal(&a->primary, &b->primary) && a->orphaned == b->orphaned &&
 	       a->is_ipv6_spare == b->is_ipv6_spare && a->stale == b->stale && a->sick == b->sick &&
-	       a->crashed == b->crashed && a->crash == b->crash && container_port_equal(&a->container, &b->container) &&
+	       a->crashed == b->crashed && a->crash == b->crash &&
+	       container_port_equal(&a->container, &b->container) &&
 	       origin_equal(&a->origin, &b->origin);
 }
 

@@ -53,6 +53,8 @@ struct primary_words {
 	bool unclear; /* The server's check has told no role for a while. */
 	bool full;    /* The server has had no free connection slot for PRIMARY_FULL_AFTER. */
 	bool astray;  /* The holder works, but this standby might be following another server. */
+	bool deposed; /* Sentinel has promoted one of its replicas. */
+	bool cut_off; /* It is the holder, and may have been replaced (primary/minority.h). */
 	bool holds;   /* The record (primary/record.h) names this server as the holder. */
 	/* The server has lost the name, or is barred. */
 	bool replaced;
@@ -61,6 +63,8 @@ struct primary_words {
 	/* PostgreSQL's system identifier, which a primary shares with its standbys, and with no database that was made
 	 * anew. It is 0 if the check tells none. */
 	uint64_t system_id;
+	/* A hash of the id of the writes that it has last passed with. Only the check by Sentinel tells one. */
+	uint64_t history;
 	struct primary_start
 		start; /* The start is that of the last run in which the server has passed. */
 	struct primary_copy copied; /* What the server had when it last lost touch with a holder. */

@@ -162,6 +162,21 @@ class Trial:
             self.cluster.mend(self.primary)
             self.group.regain(self.primary)
 
+    def cut_off_the_primary(self):
+        """A client on the primary's own host."""
+        writer, old = Writer(self.primary, self.group), self.primary
+        writer.wait_written(old, time.monotonic())
+        with self.event("the primary's host is cut off", may_lose=5):
+            self.cluster.cut(old)
+            wait_used(old, self.group.name)
+            self.wait_moved()
+            since = time.monotonic()
+            time.sleep(3)
+            self.cluster.mend(old)
+            writer.wait_written(self.group.primary(), since)
+        assert not [w for w in writer.writes(since) if w.outcome == "written" and w.server == old.address]
+        writer.process.kill()
+
     def use_own_checks(self, may_lose=0):
         """Three switchovers, so that the name also goes to a server that has had it."""
         with self.event("a change to own checks") as since:
@@ -242,6 +257,7 @@ def test_sentinel(own_cluster):
         sentinel.cli(n, "config", "set", "min-replicas-to-write", "1")
 
     trial.lose_a_host(may_lose=1)
+    trial.cut_off_the_primary()
 
     with trial.event("a replica restarts as empty master") as since:
         empty, other = trial.replicas

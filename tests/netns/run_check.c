@@ -19,7 +19,8 @@ static void on_done(void *userdata, struct attempt_result *r)
 		[ANSWER_UNSURE] = "unsure",
 		[ANSWER_UNASKED] = "unasked"};
 
-	printf("%s: %s%s\n", words[r->answer], r->is_full ? "[full] " : "", str_or(r->problem, ""));
+	printf("%s: %s%s%s\n", words[r->answer], r->is_full ? "[full] " : "",
+		r->is_deposed ? "[deposed] " : "", str_or(r->problem, ""));
 	sd_event_exit(userdata, 0);
 }
 

@@ -19,7 +19,7 @@ from services import Services, new_boot
 from systemd import Systemd
 from tagged import backends, running, used, wait_health, wait_state, wait_used
 from test_keep import Host
-from vipctl import text_on
+from vipctl import text_on, vipctl_on
 
 
 def wait_crashed(node, vip, *words):
@@ -165,12 +165,16 @@ def test_a_unit_is_stopped_during_a_command_after_its_offer(overlay):
 
 
 def wait_listed(node, vip, *words):
-    wait_until(lambda: all(word in text_on(node, "vips", vip) for word in words), f"{vip} is {words}", 30)
+    def agrees():
+        text = text_on(node, "vips", vip)
+        assert all(word in text for word in words), text
+        return True
+    wait_until(agrees, f"{vip} is {words}", 30)
 
 
 def wait_for(node, backend, timeout):
     began = time.monotonic()
-    done = node.vipctl("wait", backend, f"--timeout={timeout}s", json=False, check=False)
+    done = vipctl_on(node, "wait", backend, f"--timeout={timeout}s")
     return done.returncode, done.stderr, time.monotonic() - began < timeout
 
 
@@ -252,7 +256,7 @@ def test_a_crashed_container_stays_until_it_is_replaced_or_removed(overlay, kind
         docker.docker("start", "one")
         crash("one")
         services.write(client, "[web]\nvip = web:80\nport = 8080\n")
-        wait_listed(host, "web", "1/2", "degraded")
+        wait_listed(host, "web", "1/1", "ok")  # The name now has another owner.
 
 
 @pytest.mark.long

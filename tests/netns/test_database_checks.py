@@ -247,8 +247,7 @@ def test_the_file_and_the_client(hosts):
     a.run("""set -e; mkdir /run/bin; cp /bin/sh /run/bin
               for d in /usr/lib/postgresql /usr/local; do [ ! -d $d ] || mount -t tmpfs none $d; done
               mount --bind /run/bin /usr/bin""")
-    for name, package in ("postgres", "postgresql-client"), ("patroni", "curl"), ("sentinel", "redis-tools"), (
-            "mysql", "mariadb-client"):
+    for name, package in ("postgres", "postgresql-client"), ("sentinel", "redis-tools"), ("mysql", "mariadb-client"):
         assert a.answer(name, 1).startswith("broken: the check needs ")
         assert a.answer(name, 1).endswith(f": apt install {package}")
 
@@ -427,6 +426,23 @@ def test_sentinel(hosts):
     a.expect("passes", *check)
     sentinel.send(signal.SIGSTOP)
     assert a.answer(*check).startswith("unsure: no Sentinel answers; ")
+
+
+@needs(Redis)
+def test_only_a_promoted_replica_deposes_a_master(hosts):
+    """The Sentinel names the second server all along, which at first is old news."""
+    a, b = hosts
+    redis, check = Redis(), ("sentinel", 6379)
+    for h in hosts:
+        redis.start(h)
+    (a.dir / "sentinel").write_text(f"dir {a.dir}\nport 26379\nsentinel monitor mymaster {b.address} 6379 2\n")
+    a.spawn("sentinel", ["redis-server", a.dir / "sentinel", "--sentinel"])
+    a.expect("broken: Sentinel says", *check)
+    redis.follow(b, a)
+    b.expect("standby", *check, "reads")
+    assert a.answer(*check).startswith("broken: Sentinel says")
+    redis.promote(b)
+    assert a.answer(*check).startswith("broken: [deposed] Sentinel says")
 
 
 @needs(Redis)

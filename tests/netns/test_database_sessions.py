@@ -105,7 +105,7 @@ def test_a_session_follows_sentinel_and_the_checks_file(hosts, old_client):
 @pytest.mark.parametrize("separators", [
     pytest.param((", ", ": "), marks=pytest.mark.long), pytest.param((",", ":"), marks=pytest.mark.long),
     (" ,\r\n", "\t :\r\n  ")], ids=["usual", "compact", "wide"])
-def test_a_session_with_patroni_ignores_spacing_and_the_position_in_the_log(hosts, separators):
+def test_the_check_of_patroni_starts_no_process_and_ignores_spacing(hosts, separators):
     a, _ = hosts
     state = a.dir / "state.json"
 
@@ -118,10 +118,10 @@ def test_a_session_with_patroni_ignores_spacing_and_the_position_in_the_log(host
     a.spawn("patroni", [sys.executable, "-c", moving, state, a.address, 8008])
     a.listen(5432)
     watch(a, "patroni", 5432)
-    wait_session(a)
+    wait_check(a, "standby")
+    wait_session(a, 0)
     tell(200, "primary")
     wait_check(a, "passes")
-    wait_session(a)
     tell(200, "replica")  # only the JSON shows this change
     wait_check(a, "standby")
     tell(503, "primary")

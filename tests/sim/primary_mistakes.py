@@ -20,7 +20,7 @@ MISTAKES = [
      "1: a server that restarted as a primary beside the holder takes the name"),
     (RULES, "&& !w->last.elected", "&& false",
      "1: a server takes the name although nobody promoted it"),
-    (RULES, "if (restarted && (works", "if (restarted && holder && (works",
+    (RULES, "if (restarted && !succeeds &&", "if (restarted && holder && !succeeds &&",
      "1: a server takes the name although nobody promoted it"),
     (RULES, "return waited || (compared &&", "return true || (compared &&",
      "before it has heard the others"),

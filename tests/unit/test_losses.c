@@ -38,8 +38,8 @@ static void read_at(struct node_state *n, const char *reading, const char *expec
 	n->now += SECOND;
 	for (const char *c = reading; *c; c++) {
 		AUTO_FREE char *origin = xasprintf("container %c (started %u)", *c, ++n->n_starts);
-		struct offered o = {{*c}, "web:80", n->n_starts, IPPROTO_TCP, .state = OFFERED_PASSES,
-			.owner = (char *)"docker", .origin = origin,
+		struct offered o = {{*c}, "web:80", n->n_starts, IPPROTO_TCP,
+			.state = OFFERED_PASSES, .owner = (char *)"docker", .origin = origin,
 			.follows_crash = strchr(str_or(n->restarted, ""), *c)};
 
 		o.vip[0] = *c == 'x' ? 'x' : 'w';
@@ -52,10 +52,11 @@ static void read_at(struct node_state *n, const char *reading, const char *expec
 	gone = instances_read(&n->all, &l, true);
 	instances_done(&gone);
 	EACH_INSTANCE (in, &n->all)
-		(void)instances_deliver(in,
-			(struct instance_event){ON_PORTS,
-				.ports = {{strstr(str_or(n->closed, ""), in->wanted.name) ? SEEN_CLOSED
-											  : SEEN_OPEN}}});
+		(void)instances_deliver(
+			in, (struct instance_event){ON_PORTS,
+				    .ports = {{strstr(str_or(n->closed, ""), in->wanted.name)
+						       ? SEEN_CLOSED
+						       : SEEN_OPEN}}});
 	(void)losses_follow(&n->losses, &n->all, n->now);
 	instances_tell(&n->all, &told);
 	for (const struct offered *o = told.list; o && o < told.list + told.n; o++)

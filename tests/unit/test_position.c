@@ -22,8 +22,6 @@ static void test_replies(void **state)
 		{"role:master\r\n# Keyspace", false},
 		{"used:1,limit:97,wal_position:5000000000,17.5|primary", false,
 			{5000000000, 5000000000, .is_log_copied = true}},
-		{"\"xlog\":{\"location\":7}", false, {0, 7}},
-		{"\"xlog\":{\"received_location\":9,\"replayed_location\":7}", true, {0, 7}},
 		{"innodb_position: 4 gtids_written: 10-1-9,0-12-5 gtids_replicated: 0-1-8", false,
 			{4, 5}},
 		{"innodb_position: 4\ngtids_written: 0-12-5\ngtids_replicated: 0-1-8\n", true,

@@ -189,7 +189,7 @@ static void expect(
 	run(g, answers);
 	o = primary_decide(&g->record, &g->view);
 	for (size_t i = 0; i < N; i++)
-		got[i] = "01xxx"[primary_role(&g->record, &g->view, &o, &g->servers[i])];
+		got[i] = "01xxxx"[primary_role(&g->record, &g->view, &o, &g->servers[i])];
 	assert_string_equal(got, wanted);
 	assert_int_equal(o.state, state);
 }
@@ -364,6 +364,44 @@ static void test_a_stale_server_hides_no_promotion(void **state)
 		g->servers[i].unwatched = g->servers[i].stale = true;
 	expect(g, "pps", PRIMARY_DOUBLED, "1xx");
 	expect(g, "ppp", PRIMARY_UNCHECKED, "0xx");
+}
+
+static void test_a_cut_off_or_deposed_holder_loses_its_connections(void **state)
+{
+	struct group *g = *state;
+
+	run(g, "pss");
+	g->view.in_minority = true;
+	expect(g, "pss", PRIMARY_CUT_OFF, "xxx");
+	g->view.in_minority = false;
+	expect(g, "-ss", PRIMARY_MISSING, "0xx");
+	g->servers[0].deposed = true;
+	expect(g, "-ss", PRIMARY_MISSING, "xxx");
+}
+
+/* No check has seen the second server as a standby. */
+static void test_sentinel_may_choose_any_standby_of_the_holder(void **state)
+{
+	struct group *g = *state;
+
+	g->attempts[1].elected = g->attempts[1].built_in = true;
+	g->servers[0].history = g->attempts[1].parent = 7;
+	run(g, "p.s");
+	expect(g, "pPs", PRIMARY_DOUBLED, "1xx");
+	assert_int_equal(primary_record_standing(&g->record, &g->servers[1].id), STANDING_FREE);
+	expect(g, "-ps", PRIMARY_SERVED, "x1x");
+
+	/* The first one has lost the name. A Sentinel with old news names it. */
+	g->attempts[0].elected = g->attempts[0].built_in = true;
+	g->servers[1].history = 8;
+	g->attempts[0].parent = 6;
+	repeat(g, "p-s", 3);
+	expect(g, "p-s", PRIMARY_BARRED, "x0x");
+	g->attempts[0].parent = 8;
+	repeat(g, "pps", 3);
+	expect(g, "pps", PRIMARY_DOUBLED, "x1x");
+	run(g, "p-s");
+	expect(g, "p-s", PRIMARY_SERVED, "1xx");
 }
 
 static void test_drains_choose_and_lift_no_bar(void **state)
@@ -1070,6 +1108,8 @@ int main(void)
 		TEST(test_a_promotion_beside_the_holder_counts_for_a_minute),
 		TEST(test_a_standby_may_follow_a_barred_server),
 		TEST(test_a_stale_server_hides_no_promotion),
+		TEST(test_a_cut_off_or_deposed_holder_loses_its_connections),
+		TEST(test_sentinel_may_choose_any_standby_of_the_holder),
 		TEST(test_drains_choose_and_lift_no_bar),
 		TEST(test_a_conflict_waits_for_a_demotion),
 		TEST(test_with_any_the_holder_stays),

@@ -268,7 +268,7 @@ static void test_each_reason_has_words(void **state)
 	struct world *w = *state;
 	AUTO_STANDING struct standing *s = standing_new(&w->in, &w->vip);
 
-	for (uint32_t r = 1; r <= REASON_SPARE_ADDRESS; r = r == REASON_CHECK_UNCLEAR ? REASON_UNMARKED : 2 * r) {
+	for (uint32_t r = 1; r <= REASON_CUT_OFF; r = r == REASON_CHECK_UNCLEAR ? REASON_UNMARKED : 2 * r) {
 		assert_non_null(reasons_find(s, 0, r)->text);
 		assert_non_null(reasons_target(s, 0, r));
 		assert_true(reasons_find(s, 0, r)->phrase || r & REASONS_RESTING);

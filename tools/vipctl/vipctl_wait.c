@@ -161,12 +161,14 @@ static int look(const struct options *o, const char *query, bool connects, struc
 	if (!vips)
 		x->cause = xasprintf("vipd does not answer at %s", o->socket);
 	else
-		x->cause = has_backends(vips) ? find_cause(vips, connects) : explain_absence(o, query);
+		x->cause =
+			has_backends(vips) ? find_cause(vips, connects) : explain_absence(o, query);
 	return 0;
 }
 
 /* Waits until all queries are fit together, or waiting cannot help. Returns as look(). */
-static int wait_for(const struct options *o, json_object *queries, nsec_t deadline, struct obstacle *x)
+static int wait_for(
+	const struct options *o, json_object *queries, nsec_t deadline, struct obstacle *x)
 {
 	nsec_t fit_since = 0, down_since = 0;
 
@@ -240,7 +242,8 @@ int run_wait(const struct options *o, int argc, char **argv)
 	if (o->json)
 		print_json(answer);
 	else if (x.stays_down)
-		fprintf(stderr, "vipctl: not ready, and nothing will restart it: %s\n", disarm(x.cause));
+		fprintf(stderr, "vipctl: not ready, and nothing will restart it: %s\n",
+			disarm(x.cause));
 	else if (x.cause)
 		fprintf(stderr, "vipctl: not ready after %lu s: %s\n", timeout, disarm(x.cause));
 	else

@@ -139,6 +139,8 @@ static const struct reason_row rows[] = {
 		PRIMARY_FIX},
 	{REASON_TIED, 0, "unhealthy", "it and another server have taken the name at the same time",
 		"the name was taken at the same time on", PRIMARY_FIX},
+	{REASON_CUT_OFF, 0, "unhealthy", "it is cut off, so another server may have been promoted",
+		"the primary is cut off on", PRIMARY_FIX},
 	{REASON_RIVAL, 0, "unhealthy", "its check passes, but it does not have the name",
 		"a primary without the name runs on",
 		"vipctl primary shows who has it, and who is barred"},

@@ -19,6 +19,7 @@
 #include "agent/sources/services/database.h"
 #include "agent/sources/services/database_input.h"
 #include "agent/sources/services/grpc.h"
+#include "agent/sources/services/patroni.h"
 #include "agent/sources/services/service.h"
 
 /* Bytes of a problem's text. */
@@ -49,6 +50,7 @@ struct attempt {
 	bool answered; /* `answer` has all that counts */
 	char *service; /* of gRPC; NULL for other checks */
 	struct grpc_call *call;
+	struct patroni_call *patroni;
 	struct process *process;
 	uint64_t input; /* the digest of a database's input; 0 for other checks */
 	struct attempt_result result;
@@ -67,6 +69,7 @@ struct attempt *attempt_cancel(struct attempt *a)
 	sd_event_source_disable_unref(a->timer);
 	cleanup_close(&a->fd);
 	grpc_call_free(a->call);
+	patroni_call_free(a->patroni);
 	free(a->service);
 	process_free(a->process);
 	evidence_free(a->result.evidence);
@@ -138,7 +141,7 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct attempt *a = userdata;
 
-	if (a->answered && a->call)
+	if (a->answered && (a->call || a->patroni))
 		finish(a, a->failed);
 	else if (a->answered)
 		judge_answer(a);
@@ -370,6 +373,11 @@ static void take_fact(struct attempt_result *r, const char *line, int status)
 		r->system_id = strtoull(value, NULL, 10);
 	else if (str_starts_with(line, "position="))
 		r->position = position_read(value, status != 0);
+	else if (str_starts_with(line, "history="))
+		r->history = checksum_add(CHECKSUM_START, value, strlen(value));
+	else if (str_starts_with(line, "parent="))
+		r->parent = checksum_add(CHECKSUM_START, value, strlen(value));
+	r->is_deposed |= strcmp(line, "deposed=yes") == 0;
 	r->is_full |= strcmp(line, "slots=full") == 0;
 	r->not_durable |= strcmp(line, "durable=no") == 0;
 }
@@ -438,6 +446,18 @@ static bool is_refused_at_once(const struct service_key *server)
 	return errno == ECONNREFUSED || socket_error(fd) == ECONNREFUSED;
 }
 
+static void on_patroni(void *userdata, enum answer answer, const char *problem, struct position at)
+{
+	struct attempt *a = userdata;
+
+	a->answered = true;
+	a->status = 1;
+	a->failure = answer;
+	a->failed = problem ? first_line(problem, a->answer) : NULL;
+	a->result.position = at;
+	timer_at(a->timer, 0);
+}
+
 static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 {
 	CLEANUP(database_input_done) struct database_input in = {0};
@@ -459,7 +479,11 @@ static int ask_database(struct attempt *a, sd_event *loop, const char *check)
 			strerror(ECONNREFUSED));
 		return refuse(a, text);
 	}
-	return process_new(loop, &options, on_ended, a, &a->process);
+	if (strcmp(database_input_get(&in, "check"), "patroni") != 0)
+		return process_new(loop, &options, on_ended, a, &a->process);
+	a->patroni = patroni_call_new(loop, &in, on_patroni, a);
+	timer_at(a->timer, now_ns() + ATTEMPT_LIMIT);
+	return 0;
 }
 
 bool attempt_knows_standby(const char *check)

@@ -56,6 +56,9 @@ struct attempt_result {
 	const char *gist;    /* The problem in vipd's own words, which anybody may read: "GET /health gives 404". */
 	uint64_t run;        /* It changes with each start of the database; 0 if that has not told. */
 	uint64_t system_id;  /* The identifier that the built-in check of PostgreSQL has read, or 0. */
+	/* With Sentinel: hashes of the ids of a master's stream of writes, and of the stream that it had copied before; or 0. */
+	uint64_t history, parent;
+	bool is_deposed; /* Sentinel has promoted a replica of this master. */
 	struct position position;
 	bool is_full;     /* A database has reached its limit for the connections of all users. */
 	bool not_durable; /* The server is a master of Redis that has replicas, but no append-only file. */
@@ -74,5 +77,5 @@ struct attempt *attempt_cancel(struct attempt *a); /* takes NULL; returns NULL *
 
 /* Whether a check (may be NULL) is sure to give ANSWER_STANDBY for a standby: those of database.h are. */
 bool attempt_knows_standby(const char *check);
-/* Whether it starts a process. */
+/* Whether it starts a process, or costs as much as the checks of databases that do. */
 bool attempt_is_process(const char *check);

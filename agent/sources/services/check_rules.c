@@ -126,7 +126,7 @@ static unsigned int count_attempt(
 		c->passed = c->vouched = c->asked;
 		c->n_failed = 0;
 	} else if (!is_spared) {
-		c->n_failed = standby || has_restarted || was_waited_for(c, at.now)
+		c->n_failed = standby || has_restarted || c->is_deposed || was_waited_for(c, at.now)
 				      ? FAILURES
 				      : c->n_failed + 1;
 	}
@@ -239,6 +239,18 @@ static unsigned int note_start(struct instance *in)
 	return EFFECT_TELL;
 }
 
+static unsigned int note_history(struct checked *c, const struct attempt_result *a)
+{
+	const uint64_t history = a->answer == ANSWER_PASSES ? a->history ?: c->history : c->history;
+	const bool is_deposed = a->is_deposed || (c->is_deposed && a->answer != ANSWER_PASSES);
+
+	if (history == c->history && is_deposed == c->is_deposed)
+		return 0;
+	c->history = history;
+	c->is_deposed = is_deposed;
+	return EFFECT_TELL;
+}
+
 unsigned int check_rules_answer(
 	struct instance *in, const struct attempt_result *a, struct event_time at)
 {
@@ -255,8 +267,8 @@ unsigned int check_rules_answer(
 	if (a->run)
 		life_note(&in->life, SIGN_RUN, a->run);
 	c->attempt = (struct check_attempt){at.now, a->answer, in->life.signs[SIGN_SOCKET],
-		failed && !a->run ? c->attempt.run : a->run, .late = took >= ATTEMPT_PROMPT,
-		.position = a->position};
+		failed && !a->run ? c->attempt.run : a->run, a->parent,
+		.late = took >= ATTEMPT_PROMPT, .position = a->position};
 	c->hung = a->answer == ANSWER_BROKEN && took >= ATTEMPT_LIMIT;
 	/* With another socket, nobody knows which server has answered. */
 	if (c->hung || a->answer == ANSWER_UNASKED || !counts(in, c->asked))
@@ -267,7 +279,7 @@ unsigned int check_rules_answer(
 	c->starts = false;
 	c->not_durable = a->not_durable;
 	set_text(&c->gist, a->answer == ANSWER_UNASKED ? nullptr : a->gist);
-	effects = note_system_id(in, a->system_id);
+	effects = note_system_id(in, a->system_id) | note_history(c, a);
 	if (a->answer == ANSWER_PASSES)
 		effects |= note_start(in);
 	if (a->is_sick && !c->is_sick)
@@ -351,6 +363,7 @@ void check_rules_set(struct instance *in, bool at_start, struct event_time at)
 	if (fresh.of_primary && c->of_primary) {
 		fresh.standby = c->standby;
 		fresh.system_id = c->system_id;
+		fresh.history = c->history;
 		fresh.start = c->start;
 		fresh.started = c->started;
 		fresh.shaky = c->last == OFFERED_PASSES && check_rules_is_shaky(in);

@@ -12,7 +12,7 @@
 
 static const struct database databases[] = {
 	{"postgres", 750, LOGIN "database "},
-	{"patroni", 850, " host port " TLS, true},
+	{"patroni", 0, " host port " TLS, true},
 	{"redis", 250, LOGIN TLS},
 	{"sentinel", 500, LOGIN TLS "sentinels master sentinel_user sentinel_password ", true},
 	{"mariadb", 850, LOGIN},

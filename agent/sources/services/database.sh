@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: GPL-2.0-or-later
 #
-# The checks of databases that come with vipd. The script is built into vipd, which feeds it to sh for each attempt. It ends
+# The checks of databases that come with vipd, except that of Patroni. vipd feeds this script to sh for each attempt. It ends
 # with one of the answers of attempt.h. database_input.c sets:
 #
 #   check, file   the check's name and its file
@@ -21,6 +21,9 @@
 #   position=TEXT   the part of the server's reply that says how far its data has come (position.h)
 #   slots=full      the server has reached its limit for all users
 #   durable=no      a master with replicas would lose data in a crash
+#   history=TEXT    the id of a master's stream of writes, and
+#   parent=TEXT     that of the master whose replica it was before
+#   deposed=yes     Sentinel names another master, which was promoted from this one's replicas
 #   why=TEXT        why it does not pass, in up to 119 bytes. This comes last, since a client's error may have several lines
 #
 # With "passes" and "standby", a check then tells its evidence (evidence.h). That must have all values on which the answer
@@ -200,75 +203,6 @@ check_postgres() {
 	postgres_refused "$said"
 }
 
-# ---- Patroni ----
-
-# Patroni closes each connection, and curl cannot wait for the next question. bash connects without starting a process.
-session_patroni() {
-	# shellcheck disable=SC2016 # bash expands these
-	exec bash --norc -c 'while read -r _ && exec 4<>"/dev/tcp/$host/$port"; do
-		printf "GET /primary HTTP/1.0\r\n\r\n" >&4
-		read -r -N 60000 reply <&4
-		exec 4<&-
-		echo "${reply//[[:space:]]} status ${reply:9:3}"
-	done'
-}
-
-# Removes all white space from the JSON in $said, as the session does. The status behind it stays.
-squeeze_json() {
-	status=${said##* } separators=$IFS IFS=$IFS$(printf '\r')
-	# shellcheck disable=SC2086 # into words
-	set -- ${said% status *}
-	IFS=
-	said="$* status $status"
-	IFS=$separators
-}
-
-patroni_evidence() {
-	tell_evidence patroni '' "$newline" '"state": "role": "noloadbalance": "postmaster_start_time": status' "$said"
-}
-
-check_patroni() {
-	uses_tls || evidence=patroni_evidence
-	find_client curl curl
-	case $host in *:*) host="[$host]" ;; esac
-	url=http://$host:$port
-	set --
-	if uses_tls; then
-		url=https://$host:$port
-		if [ -n "$set_tls_ca" ]; then set -- --cacert "$set_tls_ca"; else set -- --insecure; fi
-		set -- "$@" ${set_tls_cert:+--cert "$set_tls_cert"} ${set_tls_key:+--key "$set_tls_key"}
-	fi
-	set -- -qgsS -w ' status %{http_code}' "$@"
-	said=$({ "$client" "$@" "$url/primary" 2>&1 || say ' failed'; } | head -c 60000)
-	case $said in
-	*' status '[0-9][0-9][0-9]) ;;
-	*' failed') why=${said%%"$newline"*} && broken "Patroni at $url: ${why##*: }" ;;
-	*) broken "$url/primary answers with over 60,000 bytes; set host and port in $file" ;;
-	esac
-	squeeze_json
-	# Patroni judges a restarted server itself, so the check tells no run.
-	case $said in *'"xlog":{'*) position=${said#*'"xlog":{'} && report position "${position%%\}*}" ;; esac
-	# The status 200 only means that it has the leader lock. It may give that back without a promotion.
-	case $said in
-	*'"role":"primary"'*' status 200' | *'"role":"master"'*' status 200') passes ;;
-	*' status 200' | *' status 503') ;;
-	*' status 40'[13]) no_login "$url/primary answers with status ${said##* }" ;;
-	*) broken "$url/primary answers with status ${said##* }; set host, port and tls in $file" ;;
-	esac
-	case $said in
-	*'"state":"running"'*) ;;
-	*) broken 'Patroni says that PostgreSQL does not run' ;;
-	esac
-	case $said in
-	*'"role":"replica"'* | *'"role":"standby_leader"'*) ;;
-	*) broken 'PostgreSQL is no standby, but Patroni does not hold the leader lock' ;;
-	esac
-	case $primary$said in
-	\{*'"noloadbalance":true'*) broken 'the replica has the tag noloadbalance' ;;
-	esac
-	standby 'Patroni says that it is a replica'
-}
-
 # ---- Redis and Valkey ----
 
 # exec_redis_cli USER PASSWORD TIME ARGUMENT...
@@ -289,7 +223,7 @@ exec_redis_cli() {
 # lines that count are left, because sh is slow with long texts.
 redis_cli() {
 	exec_redis_cli "$@" 2>&1 | sed -E -e 's/.*(max number of clients).*/\1/' -e 's/.*(AUTH failed).*/\1/' -e 's/\r$//' \
-		-e '/^(run_id|loading|aof_enabled|role|connected_slaves|master_link_[a-z_]*):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
+		-e '/^(run_id|loading|aof_enabled|role|connected_slaves|master_link_[a-z_]*|master_replid2?):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
 }
 
 # ask_cli USER PASSWORD TIME ARGUMENT...: sets $said, and $login to yes or no. A server without a password refuses AUTH, and
@@ -473,9 +407,24 @@ ask_sentinels() {
 	master=${master% *}
 }
 
+# A Sentinel may have old news, as after its restart. So the server that it names must have been this one's replica.
+is_deposed() {
+	[ -n "$primary" ] && [ -n "$history" ] || return
+	ask_cli "$set_user" "$set_password" 1 -h "$master" -p "$master_port" info replication
+	field role
+	[ "$value" = master ] || return
+	field master_replid2
+	[ "$value" = "$history" ]
+}
+
 # After a failover the old master says "master" for ten more seconds, and so does a server that has restarted empty.
 check_sentinel() {
 	ask_redis
+	field master_replid2
+	report parent "$value"
+	field master_replid
+	history=$value
+	report history "$history"
 	ask_sentinels
 	# Sentinel's word ends a master's turn without any login.
 	if [ -z "$master" ] || [ -z "$primary" ] || is_this_server "$master" "$master_port"; then
@@ -484,6 +433,7 @@ check_sentinel() {
 	[ -n "$master" ] || unsure "${mistake:-no Sentinel answers; are they all in the line sentinels of $file?}"
 	is_this_server "$master" "$master_port" && redis_passes
 	[ -n "$primary" ] || [ -z "$busy" ] || unsure "$busy"
+	! is_deposed || report deposed yes
 	busy=${busy:-${refusal:+Redis refuses the login}}
 	broken "Sentinel says that $master port $master_port is the master${busy:+, and }${busy:-, but this server is no replica yet}"
 }

@@ -25,6 +25,8 @@ struct database_input {
 char *database_input_make(struct database_input *ret, const char *check,
 	const struct attempt_target *target, const char *session);
 void database_input_done(struct database_input *in);
+/* Returns the value of a variable, or "" if it is not set. */
+const char *database_input_get(const struct database_input *in, const char *name);
 /* Returns the options that run database.sh with this input. */
 struct process_options database_input_process(const struct database_input *in, nsec_t time_limit);
 

@@ -149,6 +149,7 @@ static void take_stored(struct instance *in, const struct offered *o)
 		.started = now,
 		.start = w->start,
 		.system_id = w->system_id,
+		.history = w->history,
 		.standby = w->standby,
 		.shaky = w->shaky};
 	in->verdict = *w;
@@ -249,8 +250,8 @@ static unsigned int take_verdict(
 	if (!w->old && w->holds == now->holds && w->replaced == now->replaced &&
 		w->behind == now->behind && w->astray == now->astray &&
 		w->unclear == now->unclear && w->full == now->full &&
-		w->detached == now->detached && w->data == now->data &&
-		primary_copy_equal(&w->copied, &now->copied) &&
+		w->detached == now->detached && w->cut_off == now->cut_off &&
+		w->data == now->data && primary_copy_equal(&w->copied, &now->copied) &&
 		in->standby_socket == standby_socket)
 		return 0;
 	in->verdict = *now;
@@ -374,6 +375,8 @@ struct offered instance_tell(const struct instance *in)
 		o.words.shaky = check_rules_is_shaky(in);
 		o.words.standby = c->standby;
 		o.words.system_id = c->system_id;
+		o.words.history = c->history;
+		o.words.deposed = c->is_deposed && !c->standby;
 		o.words.start = c->start;
 	}
 	return o;

@@ -23,6 +23,7 @@ struct check_attempt {
 	enum answer answer;
 	uint64_t socket; /* The socket that listened at its end. */
 	uint64_t run;    /* As in struct attempt_result. A failure without one keeps the last. */
+	uint64_t parent; /* The same. */
 	bool late;       /* It took ATTEMPT_PROMPT or more. */
 	nsec_t full_for; /* For this long, the server has had no free connection slot. */
 	struct position position;
@@ -43,6 +44,8 @@ struct checked {
 	life_stamp asked, passed, vouched, started;
 	struct primary_start start;
 	uint64_t system_id;
+	uint64_t history; /* That of the last pass, as in struct attempt_result. */
+	bool is_deposed;  /* An attempt has said so since the last pass. */
 
 	nsec_t began; /* When the latest attempt began. */
 	bool watched; /* vipd was running when that attempt became overdue. */
@@ -93,8 +96,9 @@ struct instance {
 		bool ended; /* The service gets no connections. */
 	} lease;
 	struct run_report run;
-	life_stamp run_life, run_asked; /* The lives of `run`, and of the last question to systemd. */
-	bool knows_restarts;            /* `run.n_restarts` is from systemd. */
+	life_stamp run_life,
+		run_asked;   /* The lives of `run`, and of the last question to systemd. */
+	bool knows_restarts; /* `run.n_restarts` is from systemd. */
 	bool keeps_crashing;
 
 	/* What the rules for primaries have concluded (primary/own_server.h). */

@@ -65,12 +65,15 @@ static void move_ended(
 		e && e < reading->endings + reading->n_endings; e++)
 		for (size_t i = 0; i < from->n; i++) {
 			struct instance *in = from->list[i];
-			const struct origin_parts of = origin_split(in ? in->wanted.origin : nullptr);
+			const struct origin_parts of =
+				origin_split(in ? in->wanted.origin : nullptr);
 
-			if (!of.n_id || of.n_id != strlen(e->id) || strncmp(of.id, e->id, of.n_id) != 0 ||
-				in->run.state == RUN_GONE || in->wanted.state == OFFERED_MISTAKEN)
+			if (!of.n_id || of.n_id != strlen(e->id) ||
+				strncmp(of.id, e->id, of.n_id) != 0 || in->run.state == RUN_GONE ||
+				in->wanted.state == OFFERED_MISTAKEN)
 				continue;
-			(void)instance_take(in, &(struct instance_event){ON_RUN_KNOWN, .run = e->run},
+			(void)instance_take(in,
+				&(struct instance_event){ON_RUN_KNOWN, .run = e->run},
 				(struct event_time){});
 			*ARRAY_ADD(to->list, to->n) = STEAL(from->list[i]);
 		}

@@ -12,7 +12,8 @@ struct runner {
 	uint64_t id, vip;  /* Both are hashes. */
 	uint64_t appeared; /* It is set to 0 when the runner replaces a crashed one. */
 	uint64_t crashed;  /* When it last did. */
-	uint64_t calm;     /* When it will have run for LOSSES_CALM after that crash; 0 if that is over. */
+	uint64_t
+		calm; /* When it will have run for LOSSES_CALM after that crash; 0 if that is over. */
 	bool is_down, loops;
 	/* The rest is not stored. */
 	uint64_t counted; /* The run that follows the last crash which was counted. */
@@ -99,9 +100,10 @@ static bool replace(const struct instances *all, struct runner *const *of, size_
 {
 	size_t next = 0;
 
-	while (next < all->n && !(of[next]->appeared && of[next]->appeared >= of[lost]->crashed &&
-					works(all->list[next]) &&
-					serve_alike(&all->list[next]->wanted, &all->list[lost]->wanted)))
+	while (next < all->n &&
+		!(of[next]->appeared && of[next]->appeared >= of[lost]->crashed &&
+			works(all->list[next]) &&
+			serve_alike(&all->list[next]->wanted, &all->list[lost]->wanted)))
 		next++;
 	if (next == all->n)
 		return false;
@@ -186,8 +188,8 @@ void losses_to_state(const struct losses *l, FILE *f)
 	for (const struct runner *r = l->list; r && r < l->list + l->n; r++)
 		if (has_loss || r->calm)
 			fprintf(f,
-				"runner %016" PRIx64 " %016" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-				" %d %d\n",
+				"runner %016" PRIx64 " %016" PRIx64 " %" PRIu64 " %" PRIu64
+				" %" PRIu64 " %d %d\n",
 				r->id, r->vip, r->appeared, r->crashed, r->calm, r->is_down,
 				r->loops);
 }
@@ -199,7 +201,8 @@ void losses_from_state(struct losses *l, const char *text)
 		int is_down, loops;
 
 		if (sscanf(line,
-			    "\nrunner %" SCNx64 " %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %1d %1d",
+			    "\nrunner %" SCNx64 " %" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNu64
+			    " %1d %1d",
 			    &r.id, &r.vip, &r.appeared, &r.crashed, &r.calm, &is_down, &loops) != 7)
 			continue;
 		r.is_down = is_down;

@@ -92,12 +92,9 @@ static uint64_t longest_delay(const char *reply, const char *key)
 struct position position_read(const char *reply, bool is_standby)
 {
 	uint64_t wal = number_of(reply, "wal_position:");
-	uint64_t patroni =
-		number_of(reply, is_standby ? "\"replayed_location\":" : "\"location\":");
 
-	if (wal || patroni)
-		return (struct position){
-			.stored = wal, .applied = wal ?: patroni, .is_log_copied = wal};
+	if (wal)
+		return (struct position){.stored = wal, .applied = wal, .is_log_copied = true};
 	return (struct position){.stored = number_of(reply, "innodb_position: "),
 		.flushed = number_of(reply, "innodb_flushed: "),
 		.applied = read_gtids(reply, is_standby),

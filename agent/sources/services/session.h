@@ -15,7 +15,7 @@
  * PgBouncer's PAUSE waits for a session that leads through it.
  *
  * The session counts connection slots, and sees no refusals. So a job that fills all slots looks
- * like a full server, and bursts more than 10 s apart do not. It cannot count them with Patroni,
+ * like a full server, and bursts more than 10 s apart do not. It cannot count them
  * with Redis before 6.2, or without the right to read pg_stat_activity. Without pg_read_all_stats,
  * parallel workers count as clients.
  *

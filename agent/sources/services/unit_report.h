@@ -19,7 +19,7 @@ struct unit_report {
 	int32_t code, status; /* How the main process has ended, as in siginfo_t. */
 	uint64_t ended;       /* When it has, in microseconds since 1970. */
 	bool was_interrupted; /* SIGTERM has ended an ExecStartPost. */
-	char *withdrawals;    /* Each ExecStop that has the word "withdraw", with spaces around each word. */
+	char *withdrawals; /* Each ExecStop that has the word "withdraw", with spaces around each word. */
 };
 void unit_report_done(struct unit_report *r);
 

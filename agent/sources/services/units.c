@@ -84,8 +84,8 @@ static bool deliver(struct instance *in, struct run_report run)
 	if (!instances_deliver(in, (struct instance_event){ON_UNIT_TOLD, .run = run}))
 		return false;
 	if (in->run.state == RUN_GONE)
-		log_notice("service %s: its unit %s was stopped before it could withdraw it", o->name,
-			o->unit);
+		log_notice("service %s: its unit %s was stopped before it could withdraw it",
+			o->name, o->unit);
 	else if (in->run.state == RUN_CRASHED && before != RUN_CRASHED)
 		log_warning("service %s: its unit %s has crashed", o->name, o->unit);
 	return true;

@@ -43,6 +43,12 @@ void words_write(FILE *f, const struct backend_options *options, const struct pr
 		fprintf(f, " copied=%" PRIu32 ",%" PRIu64, w->copied.term, w->copied.stored);
 	if (w->data != DATA_PRESUMED)
 		fputs(w->data == DATA_LACKING ? " data=lacking" : " data=unchecked", f);
+	if (w->history)
+		fprintf(f, " history=%" PRIx64, w->history);
+	if (w->deposed)
+		fputs(" deposed=yes", f);
+	if (w->cut_off)
+		fputs(" cut_off=yes", f);
 	fputc('\n', f);
 }
 
@@ -50,6 +56,7 @@ struct primary_words words_read(const char *line)
 {
 	const char *reign = strstr(line, " reign="), *system_id = strstr(line, " system=");
 	const char *start = strstr(line, " start="), *copied = strstr(line, " copied=");
+	const char *history = strstr(line, " history=");
 	struct primary_words w = {.old = !strstr(line, " says="),
 		.standby = strstr(line, " says=standby"),
 		.behind = strstr(line, " behind=yes"),
@@ -57,6 +64,8 @@ struct primary_words words_read(const char *line)
 		.astray = strstr(line, " astray=yes"),
 		.unclear = strstr(line, " unclear=yes"),
 		.full = strstr(line, " full=yes"),
+		.deposed = strstr(line, " deposed=yes"),
+		.cut_off = strstr(line, " cut_off=yes"),
 		.replaced = strstr(line, " replaced=yes")};
 
 	w.shaky = strstr(line, w.old ? " shaky=yes" : " says=shaky");
@@ -65,6 +74,8 @@ struct primary_words words_read(const char *line)
 		w.data = strstr(line, " data=lacking") ? DATA_LACKING : DATA_UNCHECKED;
 	if (system_id)
 		(void)sscanf(system_id, " system=%20" SCNu64, &w.system_id);
+	if (history)
+		(void)sscanf(history, " history=%16" SCNx64, &w.history);
 	if (start && sscanf(start, " start=%20" SCNu64 ",%20" SCNu64 ",%20" SCNu64, &w.start.run,
 			     &w.start.stored, &w.start.applied) != 3)
 		w.start = (struct primary_start){0};

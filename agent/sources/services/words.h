@@ -4,7 +4,7 @@
  * What a node's document says about a server with `primary`, in the line "with" after its options. Pure.
  *
  *	with primary=yes|any holds=yes replaced=yes says=ok|shaky|standby behind=yes astray=yes unclear=yes full=yes system=ID
- *		detached=yes start=RUN,STORED,APPLIED copied=TERM,STORED data=unchecked|lacking
+ *		detached=yes start=RUN,STORED,APPLIED copied=TERM,STORED data=unchecked|lacking history=HASH deposed=yes cut_off=yes
  *
  * The holder is the server that gets the name's connections (primary/record.h). A shaky server's last check has failed
  * or is slow.

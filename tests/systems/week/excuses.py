@@ -96,8 +96,11 @@ GIVEN_UP = "agent given up"
 # IPVS moves flows only by deleting the destination, and then no longer translates an answer that is on its way. It can
 # also drop the flow's next datagram.
 FLOW_MOVED = "flow moved"
+# The connections to a primary from its own side of a split, if that side is the smaller one and lacks the other server.
+# They fail from the pause time on, and until 5 s after the split.
+MINORITY = "primary in a minority"
 EXCUSES = (DIRECT, DIRECT_SLOW, STOPPED, SILENT, NO_BACKEND, LONG_SILENCE, PRIMARY, ADDRESS, CUT_OFF, TWO_ENTRIES,
-           POLLING, GIVEN_UP, FLOW_MOVED)
+           POLLING, GIVEN_UP, FLOW_MOVED, MINORITY)
 
 # The kinds of outages. In the first ones a program is gone; in the others it does not answer.
 GONE = "restart", "shutdown", "power cut"
@@ -217,6 +220,13 @@ class Week:
     def switched(self, r):
         return r["service"] == "db" and any(
             o.kind == "switchover" and o.overlaps(r["began"] - CHECKED, r["ended"]) for o in self.outages)
+
+    def is_in_minority(self, r):
+        """A split's hosts are always the smaller side."""
+        return r["service"] == "db" and any(
+            o.kind == "split" and {r["client"], *self.may_serve(r)} <= set(o.hosts)
+            and not set(self.backends["db"]) <= set(o.hosts) and o.began + PAUSE <= min(r["ended"], o.ended + BACK)
+            and r["began"] <= o.ended + BACK + PAUSE for o in self.outages)
 
     def moved(self, r):
         """Only a host's return may move the address again, and a new connection is lost only around a move, or while
@@ -345,6 +355,8 @@ class Week:
             return NO_BACKEND if gone or one_family else None
         if r["kind"] in DATAGRAMS:
             return self.excuse_datagram(r)
+        if r["error"] in ("ECONNREFUSED", "ECONNRESET") and self.is_in_minority(r):
+            return MINORITY
         return self.excuse_new(r) if r["kind"] == "new" else self.excuse_open(r, direct)
 
     def slow_direct(self, records):
