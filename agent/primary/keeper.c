@@ -496,7 +496,7 @@ static void follow_minority(
 {
 	const struct primary_server *holder = r->outcome.holder;
 	const struct minority_news news = {since,
-		liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP),
+		r->view.waited && liveness_count(cluster_liveness(k->cluster), GOSSIP_STATUS_UP),
 		holder && notes_or_none(r->backends[holder - r->view.servers]->notes)
 				  ->primary.cut_off,
 		primary_holder(r->record, &r->view)};

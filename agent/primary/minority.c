@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "agent/base/array.h"
+#include "agent/primary/rules.h"
 #include "agent/readiness/ports/probe.h"
 
 /* A port counts as silent after two handshakes, which take a second. This is the rest of a pause. */
@@ -20,8 +21,11 @@ struct minority {
 };
 
 /* Only a node with less than a third of the cluster knows itself cut off. A larger minority declares the others down. */
-static bool is_in_minority(struct cluster *c)
+static bool is_in_minority(const struct minority *m)
 {
+	struct cluster *c = m->cluster;
+	/* After a start, hosts that have long been gone are down without a majority, too. */
+	const bool counts_left = m->since && now_ns() > m->since + PRIMARY_WAIT;
 	const struct liveness *l = cluster_liveness(c);
 	const bool is_cut_off = liveness_get_self(l) != GOSSIP_SELF_WELL;
 	size_t n_others = 0, n_lost = 0, n_here = 1, n_unheard;
@@ -33,7 +37,8 @@ static bool is_in_minority(struct cluster *c)
 		if (n->leaving || !liveness_stands_for_host(l, n))
 			continue;
 		n_others += !n->left;
-		n_lost += n->status == GOSSIP_STATUS_DOWN && !n->by_majority;
+		n_lost += n->status == GOSSIP_STATUS_DOWN && !n->by_majority &&
+			  (!n->left || counts_left);
 		n_here += n->status != GOSSIP_STATUS_DOWN;
 	}
 	if (!is_cut_off)
@@ -45,7 +50,7 @@ static bool is_in_minority(struct cluster *c)
 
 nsec_t minority_begin(struct minority *m)
 {
-	m->since = is_in_minority(m->cluster) ? m->since ?: now_ns() : 0;
+	m->since = is_in_minority(m) ? m->since ?: now_ns() : 0;
 	m->n_asked = 0;
 	return m->since;
 }
@@ -98,8 +103,8 @@ bool minority_is_cut_off(struct minority_name *n, nsec_t since, bool misses, nse
 	return n->missed_since && now >= MAX(since + HEALTH_PAUSE, n->missed_since + MISSED_FOR);
 }
 
-/* An order overrules the refusal if it was given in the minority. A vipd that starts alone takes any order for such a
- * one, so that a restart on the last living host does not undo it. */
+/* An order overrules the refusal if it was given in the minority. A vipd that starts there takes any order for such a
+ * one, so that its restart does not undo the order. */
 bool minority_refuses(struct minority_name *n, const struct minority_news *news, nsec_t now)
 {
 	const uint32_t term = news->holder ? news->holder->held : 0;

@@ -40,8 +40,8 @@ bool minority_is_cut_off(struct minority_name *n, nsec_t since, bool misses, nse
 
 struct minority_news {
 	bool in_minority;
-	bool has_company;                   /* Some other node is up. */
-	bool is_cut_off;                    /* The holder's node says so. */
+	bool has_company; /* Another node is up, and this vipd is old enough to know who is not. */
+	bool is_cut_off;  /* The holder's node says so. */
 	const struct primary_entry *holder; /* NULL if there is none. */
 };
 /* Returns whether this node refuses the name. */

@@ -21,7 +21,8 @@ struct vip_options vip_options_of(const struct vip *vip)
 	for (size_t i = 0; i < vip->n_backends; i++) {
 		const struct backend_options *o = options_of(vip, i);
 
-		if (o == first || vip->backends[i].refused)
+		if (o == first || vip->backends[i].refused ||
+			notes_or_none(vip->backends[i].notes)->crashed)
 			continue;
 		if (!first) {
 			first = o;

@@ -15,7 +15,7 @@ struct vip_options {
 	/* The name of an option in which the backends disagree; NULL if they agree. */
 	const char *disputed;
 };
-/* Combines the options of a VIP's backends. It ignores backends that were refused the VIP's address. */
+/* Combines the options of a VIP's backends. It ignores those that have crashed, or were refused the VIP's address. */
 struct vip_options vip_options_of(const struct vip *vip);
 
 /* Decides in `j` what each server of a VIP with `primary` gets, from the server's role and from what speaks against it.

@@ -73,7 +73,7 @@ struct primary_words {
 
 enum crash_news : uint8_t {
 	CRASH_NO_NEWS,
-	CRASH_LOOPS, /* The backend runs, but keeps crashing. */
+	CRASH_LOOPS, /* The backend keeps crashing, whether it runs now or not. */
 	CRASH_FINAL, /* It has crashed, and nothing will start it again. */
 };
 

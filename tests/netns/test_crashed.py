@@ -51,12 +51,13 @@ def test_a_unit_that_crashes_runs_no_withdraw(overlay):
     systemd.set("script.service", "exit-code", kind="oneshot")
     systemd.set("new.service", "signal")
     offer("script.service", 8082, "late:80")
-    offer("new.service", 8083)
+    host.vipctl("offer", "web:80", "--port=8083", "--affinity=client", unit="new.service")
     wait_crashed(client, "web:80", "unit new.service has failed", "vipctl withdraw web.vip.internal:80 --port=8083")
     wait_health(client, "late:80", "healthy")
     services.write(client, "[web]\nvip = web:80\nport = 8080\n")
     wait_until(lambda: "1/2" in text_on(client, "vips", "web"), "the other host serves")
-    assert "degraded: an instance has crashed" in text_on(client, "vips", "web")
+    listed = text_on(client, "vips", "web")
+    assert "degraded: an instance has crashed" in listed and "disagree" not in listed
     services.remove(client)
 
     systemd.set("new.service", "success")  # as after reset-failed
@@ -193,6 +194,11 @@ def test_wait_gives_up_only_on_a_unit_that_nothing_restarts(overlay):
     status, said, is_early = wait_for(client, f"{node.address}:8083", 40)
     assert status == 1 and "nothing will restart it" in said and "status 3" in said and is_early
 
+    overlay.open_ports(node, ports=(8083,))
+    host.vipctl("offer", "other:80", "--port=8083")
+    wait_health(client, "other:80", "healthy")
+    assert wait_for(client, f"{node.address}:8083", 40)[0] == 0
+
 
 @pytest.mark.overlay(nodes=2)
 def test_a_unit_keeps_crashing_and_restarts_before_vipd_asks(overlay):
@@ -209,6 +215,8 @@ def test_a_unit_keeps_crashing_and_restarts_before_vipd_asks(overlay):
         time.sleep(0.5)
     wait_listed(client, "web", "1/1", "degraded", "crashes again and again")
     assert used(client, "web:8080") and wait_for(node, ":8080", 30)[0] == 0
+    text_on(node, "drain", f"{node.address}:8080")
+    wait_until(lambda: "again" not in text_on(client, "vips", "web"), "a drain ends the warning")
 
 
 def serve(docker, name, vip="web:80"):

@@ -444,6 +444,16 @@ def test_only_a_promoted_replica_deposes_a_master(hosts):
     redis.promote(b)
     assert a.answer(*check).startswith("broken: [deposed] Sentinel says")
 
+    # Nobody has promoted a replica that restarts as a master.
+    redis.follow(b, a)
+    b.expect("standby", *check, "reads")
+    a.run("redis-cli set order 1; redis-cli wait 1 5000")
+    b.run("redis-cli shutdown save")
+    wait_until(lambda: b.run("redis-cli ping", check=False).returncode, "it has ended")
+    redis.start(b)
+    assert b.run("redis-cli get order").stdout == "1\n"
+    assert a.answer(*check).startswith("broken: Sentinel says")
+
 
 @needs(Redis)
 def test_the_first_answer_of_a_sentinel_counts_also_if_it_is_late(hosts):

@@ -138,7 +138,7 @@ static void test_a_second_crash_counts_for_a_minute_of_running(void **state)
 	n.now += LOSSES_CALM;
 	READ("A", "A");
 	READ("a", "a");
-	READ("A", "A");
+	READ("A", "A!");
 	n.now += LOSSES_CALM;
 	READ("a", "a!");
 	assert_int_equal(losses_next(&n.losses), n.now + LOSSES_CALM);

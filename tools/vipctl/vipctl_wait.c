@@ -104,6 +104,31 @@ static char *find_cause(json_object *vips, bool connects)
 	return NULL;
 }
 
+static bool has_heir(json_object *vips, json_object *crashed)
+{
+	FOR_ITEMS (vip, vips)
+		FOR_ITEMS (b, get(vip, "backends"))
+			if (!get(b, "stays_down") &&
+				get_int(b, "port") == get_int(crashed, "port") &&
+				str_equal(get_text(b, "address", ""),
+					get_text(crashed, "address", "")))
+				return true;
+	return false;
+}
+
+/* A port means the backend that has it now, and not one of another VIP that has crashed there. */
+static void drop_former(json_object *vips)
+{
+	FOR_ITEMS (vip, vips) {
+		json_object *list = get(vip, "backends");
+
+		for (size_t i = get_length(list); i-- > 0;)
+			if (get(json_object_array_get_idx(list, i), "stays_down") &&
+				has_heir(vips, json_object_array_get_idx(list, i)))
+				json_object_array_del_idx(list, i, 1);
+	}
+}
+
 static bool has_backends(json_object *vips)
 {
 	FOR_ITEMS (vip, vips)
@@ -148,6 +173,7 @@ static int look(const struct options *o, const char *query, bool connects, struc
 			query);
 		return STATUS_USAGE;
 	}
+	drop_former(vips);
 	FOR_ITEMS (vip, vips)
 		FOR_ITEMS (b, get(vip, "backends"))
 			if (get_bool(b, "stays_down") && !x->stays_down) {

@@ -212,7 +212,9 @@ static void decide(struct standing *s)
 
 	s->crashing_host = readiness_crash_loop(s->in->readiness, s->vip, s->in->now);
 	for (size_t i = 0; i < s->vip->n_backends && !s->crashing_host; i++)
-		if (notes_or_none(s->vip->backends[i].notes)->crash == CRASH_LOOPS)
+		if (notes_or_none(s->vip->backends[i].notes)->crash == CRASH_LOOPS &&
+			!(s->backends[i].faults & REASONS_HOST) &&
+			!readiness_drained(s->in->readiness, &s->vip->backends[i]))
 			s->crashing_host = &s->vip->backends[i].agent;
 	misses = s->crashing_host != NULL;
 	s->verdict = s->coarse = VERDICT_DOWN;

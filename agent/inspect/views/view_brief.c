@@ -111,8 +111,8 @@ static void for_wait(json_object *o, struct standing *s, const struct query *q)
 		put_bool(one, "local", node_owns(s->in->node, &b->agent));
 		put_string(one, "problem", standing_unfit(s, i));
 		put_if_any(one, "fix", s->obstacle ? NULL : w.fix);
-		if (notes_or_none(b->notes)->crash == CRASH_FINAL)
-			put_bool(one, "stays_down", true);
+		if (notes_or_none(b->notes)->crashed)
+			put_bool(one, "stays_down", notes_or_none(b->notes)->crash == CRASH_FINAL);
 	}
 }
 

@@ -615,8 +615,8 @@ static void check_hosted(struct walk *w, const struct vip *vip)
 
 	begin_check(w, "rule");
 	step(w, SEVERITY_OK, NULL, "a service of %s has this name %s", name + 1,
-		options_or_none(vip->backends[0].options)->routes ? "by its tags or labels"
-								  : "as its option host");
+		notes_or_none(vip->backends[0].notes)->origin.owner ? "by its tags or labels"
+								    : "as its option host");
 	begin_check(w, "task");
 	check_tasks(w, vip, false);
 	why_check_balancers(&w->steps, &(struct pool_question){w->in->liveness, w->current, name, false, w->node});

@@ -223,7 +223,7 @@ exec_redis_cli() {
 # lines that count are left, because sh is slow with long texts.
 redis_cli() {
 	exec_redis_cli "$@" 2>&1 | sed -E -e 's/.*(max number of clients).*/\1/' -e 's/.*(AUTH failed).*/\1/' -e 's/\r$//' \
-		-e '/^(run_id|loading|aof_enabled|role|connected_slaves|master_link_[a-z_]*|master_replid2?):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
+		-e '/^(run_id|loading|aof_enabled|role|connected_slaves|master_link_[a-z_]*|master_replid2?|total_net_repl_input_bytes):/b' -e '/^[a-z0-9_.-]+:/d' -e '/^(#|$)/d'
 }
 
 # ask_cli USER PASSWORD TIME ARGUMENT...: sets $said, and $login to yes or no. A server without a password refuses AUTH, and
@@ -407,20 +407,25 @@ ask_sentinels() {
 	master=${master% *}
 }
 
+# Sets $value to the id of the master that a server has followed in its present run. From Redis 7 on, a master also takes
+# that id from its snapshot when it starts.
+find_parent() {
+	field total_net_repl_input_bytes
+	if [ "$value" = 0 ]; then value=; else field master_replid2; fi
+}
+
 # A Sentinel may have old news, as after its restart. So the server that it names must have been this one's replica.
 is_deposed() {
 	[ -n "$primary" ] && [ -n "$history" ] || return
-	ask_cli "$set_user" "$set_password" 1 -h "$master" -p "$master_port" info replication
+	ask_cli "$set_user" "$set_password" 1 -h "$master" -p "$master_port" info
 	field role
-	[ "$value" = master ] || return
-	field master_replid2
-	[ "$value" = "$history" ]
+	[ "$value" = master ] && find_parent && [ "$value" = "$history" ]
 }
 
 # After a failover the old master says "master" for ten more seconds, and so does a server that has restarted empty.
 check_sentinel() {
 	ask_redis
-	field master_replid2
+	find_parent
 	report parent "$value"
 	field master_replid
 	history=$value

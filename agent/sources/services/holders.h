@@ -26,7 +26,8 @@ void holders_set(
  * tags want a name that has another holder now. */
 void holders_decide(struct holders *h, uint64_t now, void (*concerns)(void *userdata, void *node),
 	void *userdata);
-/* Returns whether a crashed service must stay out of the table: its VIP has another backend on some node, or another
+/* With a rule that lets two owners share a name, this hides the crashes of the one that came later.
+ * Returns whether a crashed service must stay out of the table: its VIP has another backend on some node, or another
  * owner uses its name. holders_decide() calls concerns() for its node when that changes. */
 bool holders_hide_crashed(const struct holders *h, const struct offered *o, struct arena *arena);
 /* Returns the holder of `what` as of the last holders_decide(), or NULL if nobody has claimed it. */

@@ -326,6 +326,11 @@ unsigned int instance_take(
 
 /* ---- what others are told ---- */
 
+static enum crash_news crash_of(const struct instance *in)
+{
+	return in->keeps_crashing ? CRASH_LOOPS : CRASH_NO_NEWS;
+}
+
 /* Its port may be another program's by now, so it has no check and no lease. */
 static struct offered tell_crashed(const struct instance *in)
 {
@@ -335,12 +340,13 @@ static struct offered tell_crashed(const struct instance *in)
 		o.outlasts_others = !o.options.primary;
 		o.problem = (char *)in->run.why;
 	}
-	if (o.options.primary) {
+	if (o.options.primary || (o.unit && o.state == OFFERED_CRASHED))
+		*o.host =
+			'\0'; /* A unit that has withdrawn its offer leaves its host name to others. */
+	if (o.options.primary)
 		o.options = (struct backend_options){.elsewhere = o.options.elsewhere};
-		*o.host = '\0';
-	}
 	o.state = OFFERED_CRASHED;
-	o.crash = in->run.is_final ? CRASH_FINAL : CRASH_NO_NEWS;
+	o.crash = in->run.is_final ? CRASH_FINAL : crash_of(in);
 	o.check = nullptr;
 	o.check_port = (struct check_port){};
 	o.backup_if_primary = o.unclear = false;
@@ -356,7 +362,7 @@ struct offered instance_tell(const struct instance *in)
 
 	if (instance_is_crashed(in))
 		return tell_crashed(in);
-	o.crash = in->keeps_crashing ? CRASH_LOOPS : CRASH_NO_NEWS;
+	o.crash = crash_of(in);
 	o.listens_only6 = in->listens_only6;
 	memcpy(o.targets, in->targets, sizeof(o.targets));
 	o.lease.process = in->lease.process;

@@ -157,7 +157,8 @@ bool losses_follow(struct losses *l, const struct instances *all, uint64_t now)
 		if (is_listed(all->list[i]))
 			follow_run(of[i], all->list[i], now);
 		has_changed |= instance_take(all->list[i],
-			&(struct instance_event){ON_LOOPS, .loops = of[i]->loops && of[i]->calm},
+			&(struct instance_event){
+				ON_LOOPS, .loops = of[i]->loops && (of[i]->calm || of[i]->is_down)},
 			(struct event_time){});
 	}
 	for (size_t i = 0; i < all->n; i++)
