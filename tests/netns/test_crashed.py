@@ -214,6 +214,7 @@ def test_a_unit_keeps_crashing_and_restarts_before_vipd_asks(overlay):
         assert systemd.asked.wait(30)
         time.sleep(0.5)
     wait_listed(client, "web", "1/1", "degraded", "crashes again and again")
+    assert text_on(client, "status").count("crashes again and again") == 1
     assert used(client, "web:8080") and wait_for(node, ":8080", 30)[0] == 0
     text_on(node, "drain", f"{node.address}:8080")
     wait_until(lambda: "again" not in text_on(client, "vips", "web"), "a drain ends the warning")

@@ -288,12 +288,15 @@ static void show_overlay(json_object *overlay)
 /* A line for each of the first problems that have this key. */
 static void show_causes(const char *label, json_object *problems, const char *key)
 {
+	const char *last = NULL;
 	size_t n = 0;
 
 	FOR_ITEMS (p, problems)
-		if (get(p, key) && !str_equal(get_text(p, "id", ""), "left-out") && n++ < CAUSES_SHOWN) {
+		if (get(p, key) && !str_equal(get_text(p, "id", ""), "left-out") &&
+			!str_equal(get_text(p, key, ""), last) && n++ < CAUSES_SHOWN) {
+			last = get_text(p, key, "");
 			printf("%-10s", n == 1 ? label : "");
-			text_wrap(stdout, get_text(p, key, ""), 10);
+			text_wrap(stdout, last, 10);
 		}
 }
 
