@@ -200,6 +200,22 @@ def test_wait_gives_up_only_on_a_unit_that_nothing_restarts(overlay):
     assert wait_for(client, f"{node.address}:8083", 40)[0] == 0
 
 
+@pytest.mark.overlay(nodes=1)
+def test_a_stop_ends_a_crash_only_while_the_unit_waits_for_its_restart(overlay):
+    [node] = overlay.nodes
+    host, systemd = Host(node), Systemd(node.dir)
+    Services(overlay).start(before=systemd.env)
+    states = {"failed": "failed", "waits": "activating"}
+    for name, state in states.items():
+        systemd.set(f"{name}.service", "exit-code", state, status=3)
+        host.vipctl("offer", f"{name}:80", "--port=8083", unit=f"{name}.service")
+        wait_crashed(node, f"{name}:80", "status 3")
+    for name in states:
+        systemd.set(f"{name}.service", state="inactive")
+    wait_gone(node, "waits:80")
+    wait_crashed(node, "failed:80")
+
+
 @pytest.mark.overlay(nodes=2)
 def test_a_unit_keeps_crashing_and_restarts_before_vipd_asks(overlay):
     node, client = overlay.nodes

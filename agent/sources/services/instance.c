@@ -214,6 +214,7 @@ static unsigned int take_run(struct instance *in, const struct run_report *news)
 		return 0;
 	in->run.state = news->state;
 	in->run.is_final = news->is_final;
+	in->run.is_activating = news->is_activating;
 	in->run.ended = news->ended;
 	if (*news->why)
 		memcpy(in->run.why, news->why, sizeof(news->why));

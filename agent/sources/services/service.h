@@ -194,7 +194,8 @@ struct run_report {
 	enum run_state state;
 	bool follows_crash;  /* The run before this one has crashed. */
 	bool is_final;       /* Nothing will start it again. */
-	uint32_t n_restarts; /* Only systemd tells that. */
+	bool is_activating;  /* It starts, or waits for its restart. Only systemd tells these two. */
+	uint32_t n_restarts;
 	uint64_t ended;      /* In microseconds since 1970; 0 if that is not known. */
 	char why[SERVICE_PROBLEM_MAX + 1];
 };

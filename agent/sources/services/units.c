@@ -55,20 +55,22 @@ static int count_doubts(const struct instance *in)
 static struct run_report read_answer(const struct instance *in, const struct unit_report *r)
 {
 	const bool stops = strcmp(r->state, "deactivating") == 0;
-	struct run_report run = {RUN_STARTED, .n_restarts = r->n_restarts};
+	const bool rests = strcmp(r->state, "inactive") == 0, has_job = strcmp(r->job, "/") != 0;
+	struct run_report run = {RUN_STARTED, .is_activating = strcmp(r->state, "activating") == 0,
+		.n_restarts = r->n_restarts};
 
-	if (may_be_starting(in) && unit_was_stopped(r, in->wanted.vip))
+	if ((may_be_starting(in) && unit_was_stopped(r, in->wanted.vip)) ||
+		(has_crashed(in) && in->run.is_activating && rests && !has_job))
 		return (struct run_report){RUN_GONE};
 	if (!has_crashed(in) &&
 		(!may_have_crashed(in) || !unit_has_failed(r) || (stops && may_be_starting(in)))) {
-		if (stops || strcmp(r->state, "activating") == 0)
+		if (stops || run.is_activating)
 			run.state = RUN_MAY_START;
 		return run;
 	}
 	run.state = RUN_CRASHED;
 	run.ended = r->ended;
-	run.is_final = strcmp(r->job, "/") == 0 &&
-		       (strcmp(r->state, "failed") == 0 || strcmp(r->state, "inactive") == 0);
+	run.is_final = !has_job && (rests || strcmp(r->state, "failed") == 0);
 	if (unit_has_failed(r) && r->status)
 		snprintf(run.why, sizeof(run.why), "unit %.130s has failed with %s %d%s", r->id,
 			r->code == CLD_EXITED ? "status" : "signal", r->status,

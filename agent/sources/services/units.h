@@ -5,7 +5,8 @@
  * while the port of a unit's offer is closed, and after a crash to learn whether the unit will start again.
  *
  * A unit that is stopped while it starts runs no ExecStop either. So vipd also asks after each offer, until the unit has
- * started. If it was stopped instead, and its ExecStop would have withdrawn the offer, the offer goes.
+ * started. If it was stopped instead, and its ExecStop would have withdrawn the offer, the offer goes. So does that
+ * of a crashed unit which is stopped while it waits for its restart.
  *
  * vipd cannot change the file, so the instance remembers all that until the unit's next offer changes the file's
  * stamp. The offer of a primary never counts as crashed: its check tells which server is there, and its record must not
