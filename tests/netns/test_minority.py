@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A holder in a minority that misses another server takes no writes. tests/kernel/test_failover.py has real clients."""
-import signal
 import time
 
 import pytest
@@ -11,6 +10,8 @@ from vipctl import vipctl
 
 # Seconds after which a node would refuse.
 REFUSED_BY = 7
+# Seconds for which a vipd waits to hear most other nodes.
+WAITS_AT_START = 30
 
 
 def start(overlay, *servers):
@@ -30,9 +31,9 @@ def assert_never_refused(*nodes):
 
 
 @pytest.mark.overlay(nodes=3)
-def test_a_cut_off_holder_refuses_until_the_cut_ends_or_an_operator_decides(overlay):
+def test_a_cut_off_holder_refuses_until_the_cut_ends(overlay):
     holder, standby, client = overlay.nodes
-    services = start(overlay, holder, standby)
+    start(overlay, holder, standby)
     overlay.cut(holder)
     problem = wait_problem(holder, "primary-unknown")
     assert "is cut off from most hosts" in problem["text"]
@@ -42,18 +43,24 @@ def test_a_cut_off_holder_refuses_until_the_cut_ends_or_an_operator_decides(over
     wait_used(overlay.nodes, holder)
     assert "its primary is cut off" not in client.log.read_text()
 
-    for n in standby, client:
-        n.stop(signal.SIGKILL)
-    overlay.cut(standby, client)
-    wait_used([holder], None)
+
+@pytest.mark.long
+@pytest.mark.parametrize("size", [pytest.param(n, marks=pytest.mark.overlay(nodes=n)) for n in (3, 5)])
+def test_an_order_ends_the_refusal_of_the_last_hosts_also_after_a_restart(overlay, size):
+    left, lost = overlay.nodes[:size // 2], overlay.nodes[size // 2:]
+    holder, services = left[0], start(overlay, left[0], lost[0])
+    overlay.cut(*lost)
+    wait_used(left, None)
     vipctl(holder, "primary", "db:8080", holder.address)
-    wait_used([holder], holder)
+    wait_used(left, holder)
     holder.stop()
     services.start(holder)
-    wait_used([holder], holder)
+    time.sleep(WAITS_AT_START)
+    wait_used(left, holder)
+    assert holder.log.read_text().count("its primary is cut off") == 1
 
 
-@pytest.mark.parametrize("size", [pytest.param(5, marks=pytest.mark.overlay(nodes=5)),
+@pytest.mark.parametrize("size", [pytest.param(5, marks=[pytest.mark.overlay(nodes=5), pytest.mark.quick]),
                                   pytest.param(7, marks=[pytest.mark.overlay(nodes=7), pytest.mark.long])])
 def test_all_hosts_of_the_holders_group_refuse(overlay, size):
     holder, beside, standby, *others = overlay.nodes
