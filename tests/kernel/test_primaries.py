@@ -320,6 +320,8 @@ def test_a_switchover_while_vipd_is_stopped_leaves_no_primary_until_an_operator_
 
     # Neither a restart nor an empty memory makes the pass young.
     client.restart_vipd(services_dir=client.dir)
+    # Without the newcomer, the client would hear no majority, and add the other server with weight 0 meanwhile.
+    wait_until(lambda: "several primaries" in client.status()["summary"], "the client has heard the others")
     newcomer.stop_vipd()
     (newcomer.dir / "known-services").unlink()
     group.start(newcomer)
