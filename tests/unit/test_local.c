@@ -811,7 +811,8 @@ static void test_only_some_exit_statuses_are_a_crash(void **state)
 static void send_event(struct host *h, const char *action, const char *attributes)
 {
 	answer(h, "event",
-		"{'Action': '%s', 'time': 1800000000, 'Actor': {'ID': 'c1', 'Attributes': {%s}}}",
+		"{'Action': '%s', 'timeNano': 1800000000400000000, 'Actor': {'ID': 'c1', "
+		"'Attributes': {%s}}}",
 		action, attributes);
 	(void)driver_docker.fold(member(h->answers, "events"), member(h->answers, "event"));
 }
@@ -824,7 +825,7 @@ static void test_events_tell_a_crash_before_a_quick_restart(void **state)
 	} cases[] = {{"'signal': '1'", "'exitCode': '3'", "2027-01-15T08:00:00.5Z", true},
 		{"'signal': '3'", "'exitCode': '3'", "2027-01-15T08:00:00.5Z", false},
 		{"", "'exitCode': '0'", "2027-01-15T08:00:00.5Z", false},
-		{"", "'exitCode': '3'", "2027-01-15T07:59:50Z", false}};
+		{"", "'exitCode': '3'", "2027-01-15T08:00:00.2Z", false}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		struct host h = host_new(1);

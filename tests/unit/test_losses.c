@@ -155,6 +155,8 @@ static void test_a_crash_counts_once_however_it_is_learnt(void **state)
 
 	READ("a", "a");
 	READ("A", "A");
+	n.n_starts -= 2; /* Docker's details are still those of the run that has crashed. */
+	READ("a", "a");
 	n.restarted = "a";
 	READ("a", "a");
 	n.n_starts--;

@@ -16,7 +16,7 @@ struct runner {
 		calm; /* When it will have run for LOSSES_CALM after that crash; 0 if that is over. */
 	bool is_down, loops;
 	/* The rest is not stored. */
-	uint64_t counted; /* The run that follows the last crash which was counted. */
+	uint64_t counted; /* The run that has crashed, and then the one that follows it. */
 	bool is_listed;
 };
 
@@ -59,13 +59,15 @@ static void follow_run(struct runner *r, const struct instance *in, uint64_t now
 {
 	const uint64_t run = add_text(in->wanted.stamp, str_or(in->wanted.origin, ""));
 
-	if (in->run.state == RUN_CRASHED && !r->is_down)
+	if (in->run.state == RUN_CRASHED && !r->is_down) {
 		note_crash(r, in->run.ended ?: now, now);
+		r->counted = run;
+	}
 	if (in->run.state >= RUN_ENDED)
 		return;
 	if (in->run.follows_crash && !r->is_down && r->counted != run)
 		note_crash(r, now, now);
-	if (r->is_down) {
+	if (r->is_down && r->counted != run) {
 		r->is_down = false;
 		r->counted = run;
 		r->calm = now + LOSSES_CALM;
