@@ -75,5 +75,6 @@ def test_owners_outlive_publishers_and_restarts(overlay):
             why = n.get("/v1/why?q=evil-ip")
             if "belongs to another framework" not in str(why):
                 raise Failure(f"{n}: {why}")
-            [vip] = [v for v in n.get("/v1/table") if (v["address"], v["port"]) == (TAKEN, 80)]
+            vip = wait_until(lambda n=n: next(v for v in n.get("/v1/table") if (v["address"], v["port"]) == (TAKEN, 80)
+                                              and "not reported yet" not in v["reason"]), "its new task is reported")
             assert vip["reason"].startswith("the address belongs to another framework (") and "more" not in vip["reason"], vip
