@@ -160,3 +160,11 @@ const char *boot_id(void)
 	(void)sd_id128_get_boot(&id);
 	return sd_id128_to_string(id, text);
 }
+
+char **strv_free(char **v)
+{
+	for (size_t i = 0; v && v[i]; i++)
+		free(v[i]);
+	free(v);
+	return NULL;
+}

@@ -37,6 +37,8 @@ uint64_t random_next(uint64_t *state);
 void *xcalloc(size_t n, size_t size);
 void *xrealloc(void *p, size_t n, size_t size);
 char *xstrdup(const char *s);
+/* Frees a list of strings that ends with NULL. Takes NULL; returns NULL. */
+char **strv_free(char **v);
 char *xstrndup(const char *s, size_t n);
 __attribute__((format(printf, 1, 2))) char *xasprintf(const char *format, ...);
 FILE *xopen_memstream(char **text, size_t *n);

@@ -241,7 +241,7 @@ static unsigned int note_start(struct instance *in)
 
 static unsigned int note_history(struct checked *c, const struct attempt_result *a)
 {
-	const uint64_t history = a->answer == ANSWER_PASSES ? a->history ?: c->history : c->history;
+	const uint64_t history = a->answer == ANSWER_PASSES && a->history ? a->history : c->history;
 	const bool is_deposed = a->is_deposed || (c->is_deposed && a->answer != ANSWER_PASSES);
 
 	if (history == c->history && is_deposed == c->is_deposed)

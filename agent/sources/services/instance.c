@@ -341,9 +341,9 @@ static struct offered tell_crashed(const struct instance *in)
 		o.outlasts_others = !o.options.primary;
 		o.problem = (char *)in->run.why;
 	}
+	/* A unit that has withdrawn its offer leaves its host name to others. */
 	if (o.options.primary || (o.unit && o.state == OFFERED_CRASHED))
-		*o.host =
-			'\0'; /* A unit that has withdrawn its offer leaves its host name to others. */
+		*o.host = '\0';
 	if (o.options.primary)
 		o.options = (struct backend_options){.elsewhere = o.options.elsewhere};
 	o.state = OFFERED_CRASHED;

@@ -12,8 +12,8 @@ struct runner {
 	uint64_t id, vip;  /* Both are hashes. */
 	uint64_t appeared; /* It is set to 0 when the runner replaces a crashed one. */
 	uint64_t crashed;  /* When it last did. */
-	uint64_t
-		calm; /* When it will have run for LOSSES_CALM after that crash; 0 if that is over. */
+	/* When it will have run for LOSSES_CALM after that crash; 0 if that is over. */
+	uint64_t calm;
 	bool is_down, loops;
 	/* The rest is not stored. */
 	uint64_t counted; /* The run that has crashed, and then the one that follows it. */
@@ -31,7 +31,8 @@ static uint64_t add_text(uint64_t sum, const char *text)
 	return checksum_add(sum, text, strlen(text) + 1);
 }
 
-static struct runner *find_runner(struct losses *l, const struct offered *o, uint64_t now)
+/* Returns an index, since the list moves when it grows. */
+static size_t find_runner(struct losses *l, const struct offered *o, uint64_t now)
 {
 	const struct origin_parts origin = origin_split(o->origin);
 	const uint64_t vip = add_text(CHECKSUM_START + o->protocol, o->vip);
@@ -40,9 +41,9 @@ static struct runner *find_runner(struct losses *l, const struct offered *o, uin
 
 	for (size_t i = 0; i < l->n; i++)
 		if (l->list[i].id == id)
-			return &l->list[i];
+			return i;
 	*ARRAY_ADD(l->list, l->n) = (struct runner){id, vip, now};
-	return &l->list[l->n - 1];
+	return l->n - 1;
 }
 
 /* ---- crashes ---- */
@@ -148,14 +149,16 @@ static bool is_listed(const struct instance *in)
 bool losses_follow(struct losses *l, const struct instances *all, uint64_t now)
 {
 	AUTO_FREE struct runner **of = xcalloc(all->n + 1, sizeof(*of));
+	AUTO_FREE size_t *found = xcalloc(all->n + 1, sizeof(*found));
 	bool has_changed = false;
 
+	for (size_t i = 0; i < all->n; i++)
+		found[i] = find_runner(l, &all->list[i]->wanted, now);
 	for (size_t i = 0; i < l->n; i++)
 		l->list[i].is_listed = false;
-	EACH_INSTANCE (in, all) /* The list may move while it grows. */
-		find_runner(l, &in->wanted, now)->is_listed |= is_listed(in);
 	for (size_t i = 0; i < all->n; i++) {
-		of[i] = find_runner(l, &all->list[i]->wanted, now);
+		of[i] = &l->list[found[i]];
+		of[i]->is_listed |= is_listed(all->list[i]);
 		if (is_listed(all->list[i]))
 			follow_run(of[i], all->list[i], now);
 		has_changed |= instance_take(all->list[i],

@@ -41,13 +41,6 @@ sd_bus_message *unit_question(sd_bus *bus, const char *unit)
 	return m;
 }
 
-static void free_words(char **words)
-{
-	for (char **word = words; word && *word; word++)
-		free(*word);
-	free(words);
-}
-
 static void read_commands(sd_bus_message *m, struct unit_report *r, FILE *withdrawals)
 {
 	(void)sd_bus_message_enter_container(m, 'a', "(" COMMAND ")");
@@ -66,7 +59,7 @@ static void read_commands(sd_bus_message *m, struct unit_report *r, FILE *withdr
 		for (char **word = words; word && *word; word++)
 			fprintf(f, " %s", *word);
 		fclose(f);
-		free_words(words);
+		strv_free(words);
 		if (!withdrawals)
 			r->was_interrupted |= code == CLD_KILLED && status == SIGTERM;
 		else if (strstr(line, " withdraw "))
@@ -122,7 +115,7 @@ struct unit_report unit_report_read(sd_bus_message *answer)
 
 void unit_report_done(struct unit_report *r)
 {
-	free_words(r->binds_to);
+	strv_free(r->binds_to);
 	free(r->withdrawals);
 }
 
