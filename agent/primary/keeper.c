@@ -55,7 +55,7 @@ struct name {
 	uint64_t unchecked_run; /* The last run that the holder's vipd had told by then. */
 	bool is_doubted; /* The server of record.progress waits for a standby, or lacks data. */
 	struct minority_name minority;
-	bool is_cut_off;  /* The holder is this node's, which is to say that it is cut off. */
+	bool is_cut_off;  /* This node reports its own holder as cut off. */
 	bool in_minority; /* As in struct primary_view. */
 	/* When to send the record to the other nodes; 0 if their shared copy lacks nothing. */
 	nsec_t write_at;

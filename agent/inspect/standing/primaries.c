@@ -492,12 +492,10 @@ static struct primary_trouble describe(const struct trouble_context *t)
 	case PRIMARY_CUT_OFF:
 		return (struct primary_trouble){"primary-unknown",
 			xasprintf("refuses connections: its primary %s is cut off from most hosts "
-				  "and "
-				  "from another server, which may have been promoted",
+				  "and from another server, which may have been promoted",
 				t->holder),
-			xasprintf("mend the network, or bring the other hosts back. If no other "
-				  "server "
-				  "can have been promoted, run %s",
+			xasprintf("fix the network, or bring the other hosts back. If no other "
+				  "server can have been promoted, run %s",
 				t->command)};
 	case PRIMARY_CONFLICT:
 		return (struct primary_trouble){SEVERAL,

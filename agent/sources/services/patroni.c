@@ -69,7 +69,7 @@ static enum answer judge(struct patroni_call *c, long status, json_object *body)
 	return say(c, ANSWER_STANDBY, "Patroni says that it is a replica");
 }
 
-/* Patroni judges a restarted server itself, so the check tells no run. */
+/* Patroni decides whether a restarted server may lead, so the check reports no run. */
 static void on_done(void *userdata, CURL *easy, CURLcode code)
 {
 	struct patroni_call *c = userdata;
