@@ -36,7 +36,7 @@ bool notes_equal(const struct backend_notes *a, const struct backend_notes *b)
 	b = notes_or_none(b);
 	return words_equal(&a->primary, &b->primary) && a->orphaned == b->orphaned &&
 	       a->is_ipv6_spare == b->is_ipv6_spare && a->stale == b->stale && a->sick == b->sick &&
-	       a->crashed == b->crashed && a->crash == b->crash &&
+	       a->crashed == b->crashed && a->crash == b->crash && a->is_held == b->is_held &&
 	       container_port_equal(&a->container, &b->container) &&
 	       origin_equal(&a->origin, &b->origin);
 }

@@ -87,6 +87,7 @@ struct backend_notes {
 	/* The backend's container or unit has crashed; origin.objection says how. */
 	bool crashed;
 	enum crash_news crash;
+	bool is_held; /* The container is well, but a rollout holds it out. */
 	/* The next three fields are not sent to other nodes. */
 	/* The backend is on another machine than the node that offers it, and that node is down. */
 	bool orphaned;

@@ -34,6 +34,13 @@ struct origin_parts origin_split(const char *instance)
 		.job = of_job ? of_job + strlen(OF_JOB) : NULL};
 }
 
+const char *origin_find_container(const char *text)
+{
+	const char *at = strstr(text, "(container ");
+
+	return at ? at + 1 : NULL;
+}
+
 char *origin_format(const struct service_origin *o)
 {
 	if (!o->instance)
@@ -45,7 +52,8 @@ char *origin_format(const struct service_origin *o)
 bool origin_equal(const struct service_origin *a, const struct service_origin *b)
 {
 	return str_equal(a->instance, b->instance) && str_equal(a->owner, b->owner) &&
-	       str_equal(a->objection, b->objection);
+	       str_equal(a->objection, b->objection) && str_equal(a->project, b->project) &&
+	       str_equal(a->image, b->image) && a->shares == b->shares;
 }
 
 static const char *copy_text(struct arena *arena, const char *text)
@@ -57,5 +65,8 @@ struct service_origin origin_copy(struct arena *arena, const struct service_orig
 {
 	return (struct service_origin){.instance = copy_text(arena, o->instance),
 		.owner = copy_text(arena, o->owner),
-		.objection = copy_text(arena, o->objection)};
+		.objection = copy_text(arena, o->objection),
+		.project = copy_text(arena, o->project),
+		.image = copy_text(arena, o->image),
+		.shares = o->shares};
 }

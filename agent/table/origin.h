@@ -13,12 +13,18 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+/* The objection to a container that a rollout holds out. */
+#define ORIGIN_HELD "it is ready, and waits for the other containers of its rollout"
+
 /* All fields are NULL for a backend that no tag offers. */
 struct service_origin {
 	const char *instance; /* The description of the instance, in one of the forms above. */
 	const char *owner;    /* Who has written the tags, such as "nomad/default". */
 	/* Why Nomad, Consul or Docker holds the service back; NULL if it does not. */
 	const char *objection;
+	/* A container's project in Compose, and its image. Nodes with 0.11.0 tell neither. */
+	const char *project, *image;
+	bool shares; /* The container has the label vipd.project. */
 };
 
 struct arena;
@@ -37,6 +43,8 @@ struct origin_parts {
 };
 /* Takes a description apart. `instance` may be NULL, cut short, or any text that another node has sent. */
 struct origin_parts origin_split(const char *instance);
+/* Returns where a text has the description of a container, in brackets; NULL if it has none. */
+const char *origin_find_container(const char *text);
 
 /* Returns the origin for people, as "INSTANCE, owner OWNER: OBJECTION", or NULL if it is empty. Caller frees. */
 char *origin_format(const struct service_origin *o);

@@ -28,6 +28,8 @@ const char *reject_text(enum reject_reason reason);
 
 /* The key of a rejection that is about the tags of a service. */
 #define REJECT_KEY_TAG "vipd.vip"
+/* Of one that is about a name that another project of Compose had. */
+#define REJECT_KEY_PROJECT "vipd.project"
 /* Of one that is about a host name, its value, whichever label asks for it. */
 #define REJECT_KEY_HOST "host"
 /* What its detail begins with. For the tags of a service, the host name comes before that. */

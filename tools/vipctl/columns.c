@@ -21,7 +21,7 @@ struct columns {
 	size_t n_columns, n_cells, allocated;
 	struct cell *cells;
 	bool *may_cut;
-	unsigned int may_hide, cut_first; /* a bit for each */
+	unsigned int may_hide, may_omit, cut_first; /* a bit for each */
 };
 
 static void push(struct columns *c, char *text, enum style style)
@@ -73,6 +73,11 @@ void columns_may_hide(struct columns *c, size_t k)
 	c->may_hide |= 1U << k;
 }
 
+void columns_may_omit(struct columns *c, size_t k)
+{
+	c->may_omit |= 1U << k;
+}
+
 void columns_add(struct columns *c, const char *format, ...)
 {
 	char *text = NULL;
@@ -92,14 +97,16 @@ void columns_style(struct columns *c, enum style s)
 
 static int column_width(const struct columns *c, size_t column)
 {
+	bool is_omitted = c->may_omit >> column & 1;
 	int max = 0;
 
 	for (size_t i = column; i < c->n_cells; i += c->n_columns) {
 		int width = text_width(c->cells[i].text);
 
 		max = width > max ? width : max;
+		is_omitted &= i == column || !width;
 	}
-	return max;
+	return is_omitted ? -1 : max;
 }
 
 /* True if nothing is behind cell i in its row. */
@@ -114,10 +121,10 @@ static bool is_last(const struct columns *c, size_t i)
 /* Takes from the widest column that may be cut until all fit, or none can give more. A hidden one gets -1. */
 static void cut(const struct columns *c, int *widths, int room)
 {
-	int total = GAP * (int)(c->n_columns - 1);
+	int total = -GAP;
 
 	for (size_t k = 0; k < c->n_columns; k++)
-		total += widths[k];
+		total += widths[k] < 0 ? 0 : widths[k] + GAP;
 	for (size_t k = 0; k < c->n_columns; k++)
 		for (; c->cut_first >> k & 1 && total > room && widths[k] > CUT_MIN; total--)
 			widths[k]--;
@@ -134,7 +141,7 @@ static void cut(const struct columns *c, int *widths, int room)
 		total--;
 	}
 	for (size_t k = c->n_columns; total > room && k-- > 0;)
-		if (c->may_hide >> k & 1) {
+		if (c->may_hide >> k & 1 && widths[k] >= 0) {
 			total -= widths[k] + GAP;
 			widths[k] = -1;
 		}

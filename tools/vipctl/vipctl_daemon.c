@@ -544,7 +544,7 @@ static int show_vips(json_object *vips)
 	return judge_vips(vips);
 }
 
-/* They begin with HOST, BACKEND, STATE, FOR, ACTIVE and IDLE. */
+/* They begin with HOST, BACKEND, STATE, FOR, ACTIVE and IDLE, and end with PROJECT, IMAGE and DETAIL. */
 static struct columns *backend_columns(size_t n, const char *const *headings)
 {
 	struct columns *c = columns_new(n, headings);
@@ -552,6 +552,8 @@ static struct columns *backend_columns(size_t n, const char *const *headings)
 	columns_may_cut(c, 0);
 	for (size_t i = 3; i < n; i++)
 		(i < 6 ? columns_may_hide : columns_may_cut)(c, i);
+	columns_may_omit(c, n - 3);
+	columns_may_omit(c, n - 2);
 	return c;
 }
 
@@ -573,6 +575,8 @@ static void add_detail(struct columns *c, json_object *b)
 {
 	char left[32];
 
+	columns_add(c, "%s", get_text(b, "project", ""));
+	columns_add(c, "%s", get_text(b, "image", ""));
 	if (get_bool(b, "bypassed"))
 		columns_add(c, "keeps its open connections; new ones go straight to the container");
 	else if (get(b, "left"))
@@ -605,17 +609,16 @@ static const char *task_heading(json_object *backends)
 static void show_backends(json_object *backends, json_object *draining)
 {
 	bool tasks = strcmp(task_heading(get_length(backends) ? backends : draining), "TASK") == 0;
-	const char *const headings[] = {
-		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", tasks ? "TASK" : "DETAIL", "DETAIL"};
-	struct columns *c = backend_columns(7 + tasks, headings);
+	static const char *const headings[] = {
+		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", "TASK", "PROJECT", "IMAGE", "DETAIL"};
+	struct columns *c = backend_columns(ARRAY_SIZE(headings), headings);
 
-	if (tasks)
-		columns_cut_first(c, 6);
+	columns_cut_first(c, 6);
+	columns_may_omit(c, 6);
 	for (int i = 0; i < 2; i++)
 		FOR_ITEMS (b, i ? draining : backends) {
 			add_backend(c, b);
-			if (tasks)
-				columns_add(c, "%s", get_text(b, "task", "-"));
+			columns_add(c, "%s", tasks ? get_text(b, "task", "-") : "");
 			add_detail(c, b);
 		}
 	columns_print(c, stdout, 2);
@@ -790,7 +793,7 @@ struct backend_list {
 static void add_row(struct backend_list *l, json_object *v, json_object *b)
 {
 	static const char *const headings[] = {
-		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", "VIP", "SERVICE", "DETAIL"};
+		"HOST", "BACKEND", "STATE", "FOR", "ACTIVE", "IDLE", "VIP", "SERVICE", "PROJECT", "IMAGE", "DETAIL"};
 	const char *vip = get_text(v, "vip", "?"), *task = get_text(b, "task", NULL);
 
 	if (!l->columns) {

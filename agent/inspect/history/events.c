@@ -50,6 +50,7 @@ const char *event_kind_text(enum event_kind kind)
 		[EVENT_MOVED] = "moved",
 		[EVENT_OFFERS] = "offers",
 		[EVENT_STARTED] = "started",
+		[EVENT_ROLLOUT] = "rollout",
 		[EVENT_MORE] = "more",
 	};
 

@@ -56,6 +56,7 @@ enum event_kind {
 	EVENT_MOVED, /* the name of a primary, or the address of a pool */
 	EVENT_OFFERS,
 	EVENT_STARTED,
+	EVENT_ROLLOUT, /* as vipctl rollout tells it */
 	EVENT_MORE, /* changes of one cause that were too many to be told one by one */
 	_EVENT_KIND_N,
 };

@@ -82,6 +82,7 @@ struct vip_tally {
 	/* Each of these five collects the VIPs with one kind of trouble: a stuck accept queue, unanswered requests,
 	 * colliding connections, backends that disagree about an option, and a backend that keeps crashing. */
 	struct problem stuck, unanswered, colliding, disputed, crashing;
+	struct problem shared; /* These VIPs have containers of several projects of Compose. */
 	const struct problems *of_primaries;
 	/* The objects are this node's backends that have been unable to take connections for a
 	 * minute. */

@@ -3,6 +3,7 @@
 #include "agent/inspect/standing/reasons.h"
 #include "agent/readiness/roles.h"
 #include "agent/table/task_id.h"
+#include "agent/traefik/traefik.h"
 
 const char *verdict_text(enum verdict v)
 {
@@ -108,6 +109,8 @@ static void add_backend(struct standing *s, size_t i)
 	struct backend_standing *b = &s->backends[i];
 
 	*b = (struct backend_standing){faults_of(r), r->weight, .task_health = r->task};
+	if (notes_or_none(s->vip->backends[i].notes)->is_held)
+		b->faults &= ~(REASON_TASK | REASON_CHECK_FAILS);
 	b->usable = r->weight && !(r->waived & (REASONS_HOST | REASONS_CLOSED | REASON_AWAITED));
 	b->may_work = r->weight && !(b->faults & ~REASONS_OUTLIER);
 	b->blamed = b->faults && !awaits_promotion(&s->vip->backends[i], b->faults);
@@ -242,6 +245,26 @@ static void decide(struct standing *s)
 		s->verdict = VERDICT_DEGRADED;
 }
 
+/* Projects may share the VIP that vipd makes up for routers of Traefik, as they can with Traefik. */
+static bool is_of_traefik(const struct vip *vip, const struct vip_backend *b)
+{
+	return strstr(str_or(vip->name, ""), ".routes.") &&
+	       str_starts_with(str_or(options_or_none(b->options)->routes, ""), TRAEFIK_GROUP " ");
+}
+
+static void look_at_projects(struct standing *s)
+{
+	for (size_t i = 0; i < s->vip->n_backends && !s->projects[1]; i++) {
+		const struct vip_backend *b = &s->vip->backends[i];
+		const struct service_origin *of = &notes_or_none(b->notes)->origin;
+
+		if (of->project && !of->shares && b->weight_reason != WEIGHT_KILLING &&
+			!(s->backends[i].faults & REASONS_HOST) &&
+			!str_equal(of->project, s->projects[0]) && !is_of_traefik(s->vip, b))
+			s->projects[s->projects[0] != NULL] = of->project;
+	}
+}
+
 struct standing *standing_new_for_pool(const struct why_input *in, const struct vip *service)
 {
 	struct standing *s = look_at_backends(in, service);
@@ -260,6 +283,7 @@ struct standing *standing_new(const struct why_input *in, const struct vip *vip)
 	if (twin && s->n_usable && s->n_blamed)
 		look_at_twin(s, twin);
 	s->disputed_option = options.disputed;
+	look_at_projects(s);
 	if (options.primary)
 		look_at_primary(s);
 	look_at_node(s);

@@ -73,6 +73,8 @@ struct standing {
 	const char *obstacle;
 	/* The VIP's backends disagree about this option. It is NULL if they agree on all. */
 	const char *disputed_option;
+	/* If the second is set, these two projects of Compose share the VIP, and no label says that they should. */
+	const char *projects[2];
 	/* This is the host of a backend that crashes again and again, or NULL. */
 	const struct ip_addr *crashing_host;
 	size_t n_working; /* This many backends get connections and have no fault. */
@@ -140,6 +142,10 @@ const char *standing_unfit(struct standing *s, size_t backend);
  * vipd suspects these clients rather than the backend. */
 const char *standing_excuse(struct standing *s, size_t backend);
 #define STANDING_EXCUSE_FIX "look on those hosts for a probe or a client that asks wrongly"
+
+#define STANDING_PROJECTS_FIX                                                                    \
+	"put ${COMPOSE_PROJECT_NAME} into the name, or add the label vipd.project to share it. " \
+	"Otherwise a container that is recreated can be refused"
 
 struct vip_words {
 	/* The text explains the verdict: "the health check fails on host1 and host2". */

@@ -148,6 +148,8 @@ static const char *state_of(const struct standing *s, size_t i, enum backend_sta
 
 	if (s->backends[i].use == USE_RESTING && options_or_none(b->options)->primary)
 		return "standby";
+	if (notes_or_none(b->notes)->is_held && !s->backends[i].faults)
+		return "held";
 	if (notes_or_none(b->notes)->crashed)
 		ordered = BACKEND_CLOSED;
 	else if (task == WEIGHT_UNHEALTHY)
@@ -238,6 +240,12 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 				      &(struct drain_key){s->vip->key, to.address, to.port})) {
 		w.text = w.resting = "its sticky clients have moved";
 		w.use = reasons ? w.use : uses[USE_RESTING];
+	}
+	if (notes_or_none(of->notes)->is_held && !b->faults) {
+		w.text = ORIGIN_HELD;
+		w.resting = "held";
+		w.prometheus_state = "starting";
+		return w;
 	}
 	if (!reasons)
 		return w;
@@ -462,6 +470,11 @@ struct vip_words standing_words(struct standing *s)
 			standing_printf(
 				s, "its backends disagree about the option %s", s->disputed_option),
 			"give all of them the same");
+	if (s->projects[1])
+		add_part(s, &w,
+			standing_printf(s, "the projects %s and %s share it", s->projects[0],
+				s->projects[1]),
+			STANDING_PROJECTS_FIX);
 	if (s->coarse == VERDICT_DOWN && !w.text)
 		w.text = "no backend takes new connections";
 	if (s->coarse == VERDICT_DOWN && !w.reason)

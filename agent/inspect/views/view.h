@@ -87,6 +87,13 @@ void view_forget(
 void view_gone(struct daemon *d, const struct control_request *request, struct control_reply *reply);
 void view_forget_gone(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+/* view_rollout.c */
+void view_rollout(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+void view_rollout_hold(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
+void view_rollout_event(
+	struct daemon *d, const struct control_request *request, struct control_reply *reply);
 /* view_overlay.c */
 void view_nodes(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply);

@@ -56,6 +56,8 @@ static void for_backends(json_object *o, struct standing *s, const struct query 
 		put_if_any(one, "problem", w.problem);
 		put_if_any(one, "options", options);
 		put_if_any(one, "task", b->task);
+		put_if_any(one, "project", notes_or_none(b->notes)->origin.project);
+		put_if_any(one, "image", notes_or_none(b->notes)->origin.image);
 		put_address(one, "agent", &b->agent);
 		if (readiness_drained(s->in->readiness, b))
 			put_bool(one, "drained", true);

@@ -79,6 +79,8 @@ json_object *view_backend(struct standing *s, size_t backend, const struct servi
 	put_string(o, "resting", w.resting);
 	put_string(o, "options", options);
 	put_string(o, "origin", origin);
+	put_string(o, "project", notes_or_none(b->notes)->origin.project);
+	put_string(o, "image", notes_or_none(b->notes)->origin.image);
 	put_string(o, "problem", w.problem);
 	put_bool(o, "in_kernel", dest != NULL);
 	if (dest) {

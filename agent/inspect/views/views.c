@@ -24,6 +24,7 @@
  *   GET  /v1/drains  what operators have drained
  *   POST /v1/drain   ?q=NODE|BACKEND: no new connections there (view_drains.c); /v1/undrain: again
  *   GET  /v1/primaries  who has each name with `primary`; POST /v1/primary moves one (view_primary.c)
+ *   GET  /v1/rollout, and PUT below it: see view_rollout.c
  *   POST /v1/goodbye this host is about to shut down
  *   GET  /v1/diff    the steps from kernel to table: [] if there are none
  *   GET  /v1/namespaces  the registered containers' namespaces
@@ -117,6 +118,9 @@ static const struct view {
 	{"POST", "/v1/undrain", view_undrain, true},
 	{"GET", "/v1/primaries", view_primaries, true}, /* it has the output of checks */
 	{"POST", "/v1/primary", view_give_primary, true},
+	{"GET", "/v1/rollout", view_rollout, true},
+	{"PUT", "/v1/rollout/hold", view_rollout_hold, true},
+	{"PUT", "/v1/rollout/event", view_rollout_event, true},
 	{"POST", "/v1/goodbye", view_goodbye, true},
 	{"GET", "/v1/diff", view_diff, true},
 	{"GET", "/v1/namespaces", view_namespaces},

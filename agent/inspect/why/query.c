@@ -113,10 +113,9 @@ bool query_begins_task(const struct query *q, const char *id)
 	       (n_app >= PREFIX_MIN && strncmp(q->app, id, n_app) == 0 && id[n_app] == '.');
 }
 
-/* Whether the query names this instance: by its id, which may be shortened or longer, or by its job. */
-static bool is_origin(const struct query *q, const struct service_origin *origin)
+bool query_is_instance(const struct query *q, const char *instance)
 {
-	struct origin_parts parts = origin_split(origin->instance);
+	struct origin_parts parts = origin_split(instance);
 	size_t n = strlen(q->text), n_id = parts.n_id;
 
 	if (n_id && n >= PREFIX_MIN && (n <= n_id || n == CONTAINER_ID_LENGTH) &&
@@ -130,7 +129,7 @@ enum query_fit query_fit_backend(const struct query *q, const struct vip_backend
 	if (strcmp(q->text, b->task) == 0 || query_is_endpoint(q, &b->address, b->port) ||
 		query_is_endpoint(q, &b->local_address, b->local_port))
 		return QUERY_BACKEND;
-	if (is_origin(q, &notes_or_none(b->notes)->origin))
+	if (query_is_instance(q, notes_or_none(b->notes)->origin.instance))
 		return QUERY_TASKS;
 	return query_is_endpoint(q, &b->agent, 0) || query_begins_task(q, b->task) ? QUERY_TASKS
 										   : QUERY_NO;

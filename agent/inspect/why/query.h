@@ -38,6 +38,8 @@ enum query_fit {
 	QUERY_VIP,     /* it is the VIP */
 };
 /* QUERY_NO, QUERY_TASKS or QUERY_BACKEND. */
+/* Whether the query names this instance (table/origin.h): by its id, which may be shortened or longer, or by its job. */
+bool query_is_instance(const struct query *q, const char *instance);
 enum query_fit query_fit_backend(const struct query *q, const struct vip_backend *b);
 /* Of the VIP or its best backend. */
 enum query_fit query_fit(const struct query *q, const struct vip *vip);

@@ -107,7 +107,8 @@ static void find_rejected(const struct why_input *in, const struct query *q, str
 		const struct rejection *r = &in->left_out.list[i];
 
 		if ((query_begins_task(q, r->task) || strcmp(q->text, r->value) == 0 ||
-			    would_be_named(q, r)) &&
+			    would_be_named(q, r) ||
+			    query_is_instance(q, origin_find_container(r->detail))) &&
 			!is_told(o, r))
 			add_object(o, (struct object){.kind = OBJECT_REJECTED, .rejection = r});
 	}

@@ -22,6 +22,10 @@ void why_check_vip_options(struct trace *t)
 	const struct vip_options all = vip_options_of(t->object->vip);
 
 	check_dispute(t, &all);
+	if (t->standing && t->standing->projects[1])
+		why_step(t, SEVERITY_WARNING, STANDING_PROJECTS_FIX,
+			"containers of the projects %s and %s share it", t->standing->projects[0],
+			t->standing->projects[1]);
 	if (all.primary)
 		why_check_primary(t);
 	if (all.affinity)

@@ -154,7 +154,8 @@ static void add_rejection(struct trace *t, enum severity s, const struct rejecti
 		why_add_router(&t->steps, s, r);
 		return;
 	}
-	if (task_id_is_service(r->task) && strcmp(r->key, REJECT_KEY_TAG) == 0) {
+	if (task_id_is_service(r->task) &&
+		(strcmp(r->key, REJECT_KEY_TAG) == 0 || strcmp(r->key, REJECT_KEY_PROJECT) == 0)) {
 		why_step(t, s, str_or(r->fix, "correct its tags or container labels, or the allow rule"),
 			"service %s, for %s: %s", r->task, r->value, r->detail);
 		return;

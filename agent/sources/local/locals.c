@@ -6,6 +6,9 @@
 #include "agent/base/loop.h"
 #include "agent/sources/local/poller.h"
 
+/* How often vipd looks whether it knows enough of the other nodes to decide about a new container (projects.h). */
+constexpr nsec_t DECIDE_EVERY = 200 * NSEC_PER_MSEC;
+
 static const struct {
 	const char *state, *words, *fix;
 } troubles[] = {
@@ -116,9 +119,8 @@ static void set_unheard(struct offered_list *l, bool unheard)
 		l->list[i].lease.unheard = unheard;
 }
 
-static void read_local(void *userdata)
+static void take_reading(struct local *l)
 {
-	struct local *l = userdata;
 	const struct offered_list *node = services_own(l->all->services);
 	struct offered_list fresh = {.address = node->address, .address6 = node->address6};
 	struct reading r = {.arena = arena_new(),
@@ -128,7 +130,10 @@ static void read_local(void *userdata)
 		.known = node,
 		.to = &fresh,
 		.now = now_ns(),
-		.holds_before = l->holds};
+		.holds_before = l->holds,
+		.projects = services_projects(l->all->services),
+		.withheld = services_withheld(l->all->services),
+		.wall = wall_us()};
 
 	/* Read this node's addresses anew, because a container's network may have been created a moment ago. */
 	if (l->driver->needs_node)
@@ -153,8 +158,28 @@ static void read_local(void *userdata)
 	json_object_put(r.holds);
 	node_done(&r.node);
 	arena_free(r.arena);
+}
+
+static bool has_undecided(const struct offered_list *l)
+{
+	for (size_t i = 0; i < l->n; i++)
+		if (l->list[i].admission == ADMISSION_UNDECIDED)
+			return true;
+	return false;
+}
+
+static void read_local(void *userdata)
+{
+	struct local *l = userdata;
+
+	take_reading(l);
 	note_trouble(l);
 	l->was_tried |= (l->has_answered || l->trouble) && !poller_is_waiting(l->poller);
+	while (l->was_tried && has_undecided(&l->list) &&
+		services_decide_projects(l->all->services, &l->list))
+		take_reading(l);
+	if (has_undecided(&l->list))
+		timer_at(l->again, now_ns() + DECIDE_EVERY);
 	hand_over(l->all);
 }
 

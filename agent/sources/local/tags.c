@@ -44,6 +44,8 @@ struct request {
 	char hosts[ROUTES_SIZE];
 	/* A tag is wrong, and ignoring it could send clients to the wrong server. So the instance is not offered. */
 	bool unusable;
+	char *project; /* The container's project in Compose, or NULL. */
+	char *joins;   /* The value of the tag vipd.project, or NULL. */
 };
 
 /* ---- texts ---- */
@@ -57,6 +59,16 @@ static char *printable(struct arena *arena, const char *text, size_t max)
 	for (char *c = copy; *c; c++)
 		if (*c < ' ' || *c > '~')
 			*c = '?';
+	return copy;
+}
+
+/* The same for one word of a line. Returns NULL if the text is missing or empty. */
+static char *printable_word(struct arena *arena, const char *text, size_t max)
+{
+	char *copy = text && *text ? printable(arena, text, max) : NULL;
+
+	for (char *c = copy; c && (c = strchr(c, ' '));)
+		*c = '?';
 	return copy;
 }
 
@@ -79,7 +91,10 @@ static struct offered describe(const struct request *q, const char *problem)
 		.follows_crash = q->i->follows_crash,
 		.owner = printable(arena, q->i->owner, SERVICE_OWNER_MAX),
 		.origin = printable(arena, q->i->origin, SERVICE_ORIGIN_MAX),
-		.problem = problem ? printable(arena, problem, SERVICE_PROBLEM_MAX) : NULL};
+		.problem = problem ? printable(arena, problem, SERVICE_PROBLEM_MAX) : NULL,
+		.project = q->project,
+		.joins = q->joins,
+		.image = printable_word(arena, q->i->image, SERVICE_IMAGE_MAX)};
 
 	snprintf(o.name, sizeof(o.name), "%s", *q->i->name ? q->i->name : "-");
 	for (char *c = o.name; *c; c++)
@@ -93,22 +108,26 @@ static void add(struct reading *r, const struct offered *o)
 	r->n_left_out += !offered_add_copy(r->to, o);
 }
 
-/* Adds an entry to the node's list that reports a mistake in a tag, unless there are too many. The entry is filed under
- * `vip`, so that the command `vipctl why` shows it for that VIP. */
-static void add_mistake(struct request *q, const char *vip, const char *what, const char *fix)
+/* The entry is filed under `vip`, so that the command `vipctl why` shows it for that VIP. */
+static struct offered describe_mistake(
+	const struct request *q, const char *vip, const char *what, const char *fix)
 {
-	struct offered o;
+	struct offered o = describe(q, what);
 
-	if (q->n_mistakes++ >= MISTAKES_OF_ONE || q->r->to->n_mistaken >= MISTAKES_MAX)
-		return;
-	o = describe(q, what);
-	snprintf(o.vip, sizeof(o.vip), "%s", *vip ? printable(q->r->arena, vip, 80) : "-");
-	for (char *c = o.vip; (c = strchr(c, ' '));)
-		*c = '?';
+	snprintf(o.vip, sizeof(o.vip), "%s", str_or(printable_word(q->r->arena, vip, 80), "-"));
 	o.port = 1;
 	o.fix = printable(q->r->arena, fix, SERVICE_PROBLEM_MAX);
 	o.state = OFFERED_MISTAKEN;
-	add(q->r, &o);
+	return o;
+}
+
+/* Adds an entry to the node's list that reports a mistake in a tag, unless there are too many. */
+static void add_mistake(struct request *q, const char *vip, const char *what, const char *fix)
+{
+	const struct offered o = describe_mistake(q, vip, what, fix);
+
+	if (q->n_mistakes++ < MISTAKES_OF_ONE && q->r->to->n_mistaken < MISTAKES_MAX)
+		add(q->r, &o);
 }
 
 const char *tags_id(struct reading *r, const struct offered *o)
@@ -241,6 +260,10 @@ static const char *take_own(struct request *q, const char *key, const char *valu
 		q->unusable = true;
 		return "is neither tcp nor udp";
 	}
+	if (strcmp(key, "project") == 0 && q->i->is_container) {
+		q->joins = printable_word(q->r->arena, value, SERVICE_NAME_MAX);
+		return q->joins ? NULL : "names no project";
+	}
 	if (option && option->files_only) {
 		/* Ignoring such an option is not safe: without "primary", writes would go to replicas. */
 		q->unusable = true;
@@ -278,6 +301,69 @@ static void take_tags(struct request *q)
 		if (wrong) /* The message leaves out the tag's value, which may be a password. */
 			add_mistake(q, first_name(q),
 				arena_printf(q->r->arena, "%.80s %s", t->key, wrong), CORRECT);
+	}
+}
+
+/* ---- names that another project may have (projects.h) ---- */
+
+static bool needs_ruling(const struct request *q)
+{
+	return q->r->projects && q->project && !q->joins;
+}
+
+/* Returns whether the container may ask for a name, which people know as `shown`. A refusal takes the room of the service
+ * that it replaces, so the limits on mistakes do not apply. */
+static bool may_ask(struct request *q, const char *name, const char *shown)
+{
+	const char *rival = NULL;
+	struct offered o;
+
+	if (projects_find(q->r->projects, q->i->origin, name, &rival) != ADMISSION_REFUSED)
+		return true;
+	o = describe_mistake(q, shown,
+		arena_printf(q->r->arena, "project %s is refused, because project %s had this name",
+			q->project, rival),
+		"put ${COMPOSE_PROJECT_NAME} into the name, or add the label vipd.project to share "
+		"it. "
+		"If the other project has gone, recreate the container");
+	o.admission = ADMISSION_REFUSED;
+	add(q->r, &o);
+	return false;
+}
+
+static void drop_refused(struct request *q)
+{
+	struct arena *arena = q->r->arena;
+	char *hosts = arena_strdup(arena, q->hosts), *end = q->hosts, *save = NULL;
+	size_t n = 0;
+
+	if (!needs_ruling(q))
+		return;
+	for (const struct wanted_vip *v = q->vips; v < q->vips + q->n_vips; v++)
+		if (may_ask(q, projects_name_vip(v->text, v->protocol, arena), v->text))
+			q->vips[n++] = *v;
+	q->n_vips = n;
+	*end = '\0';
+	for (char *host = strtok_r(hosts, " /", &save); host; host = strtok_r(NULL, " /", &save))
+		if (may_ask(q, projects_name_host(host, arena), host))
+			end += sprintf(end, " %s/", host);
+}
+
+/* A container that waits has a state in which no release gives it a client, not even as the last resort. */
+static void withhold(const struct request *q, struct offered *o)
+{
+	if (o->state == OFFERED_STOPPING)
+		return;
+	if (needs_ruling(q) && !projects_have_decided(q->r->projects, o, q->r->arena)) {
+		o->admission = ADMISSION_UNDECIDED;
+		o->state = OFFERED_UNTRIED;
+		o->problem = (char *)"vipd does not know yet whether another project has this name";
+	} else if (q->i->is_held && offered_is_well(o)) {
+		o->admission = ADMISSION_HELD;
+		o->state = OFFERED_UNTRIED;
+		o->problem = (char *)ORIGIN_HELD;
+	} else if (q->i->is_held && o->state == OFFERED_FAILS) {
+		o->state = OFFERED_NEVER_PASSED;
 	}
 }
 
@@ -325,6 +411,7 @@ static void offer_at(struct request *q, struct offered o, uint16_t port, uint8_t
 	o.family = family;
 	o.lease = describe_lease(q->i, port, o.protocol);
 	hold_last_result(q, &o);
+	withhold(q, &o);
 	add(q->r, &o);
 }
 
@@ -418,7 +505,9 @@ void tags_offer(struct reading *r, const struct tagged *i)
 	struct instance_hosts *end;
 
 	q.options.weight = i->weight > 1 ? (uint8_t)MIN(i->weight, OPTIONS_WEIGHT_MAX) : 0;
+	q.project = printable_word(r->arena, i->project, SERVICE_NAME_MAX);
 	take_tags(&q);
+	drop_refused(&q);
 	for (size_t k = q.n_vips; k-- > 0;)
 		first = q.vips[k].protocol == IPPROTO_TCP ? &q.vips[k] : first;
 	routers = read_routers(&q, first);

@@ -432,6 +432,31 @@ const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n)
 	return lists;
 }
 
+static bool has_claim(const struct offered_list *l, const char *what)
+{
+	for (size_t i = 0; i < l->n_claims; i++)
+		if (!l->claims[i].ended && strcmp(l->claims[i].what, what) == 0)
+			return true;
+	return false;
+}
+
+void hosts_each_claiming(const void *hosts, const char *claim,
+	bool (*look)(void *search, const struct offered_list *l), void *search)
+{
+	const struct hosts *h = hosts;
+
+	for (const struct host *host = h->list; host && host < h->list + h->n; host++) {
+		CLEANUP(offered_done) struct offered_list l = {0};
+
+		if (!counts(host) || host->status == GOSSIP_STATUS_DOWN ||
+			!has_claim(host->told, claim))
+			continue;
+		offered_from_text(&l, host->document->bytes, host->document->n);
+		if (!look(search, &l))
+			return;
+	}
+}
+
 size_t hosts_count_services(const struct hosts *h)
 {
 	size_t n = 0;

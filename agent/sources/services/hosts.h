@@ -66,6 +66,9 @@ bool hosts_have_news(const struct hosts *h);
 void hosts_offer(struct hosts *h, struct offering *to);
 /* Returns the claims of the trusted nodes, as lists without services. Valid until the next change. The caller frees the array. */
 const struct offered_list **hosts_lists(const struct hosts *h, size_t *ret_n);
+/* Fits `each` of struct project_others. It skips hosts that are down. */
+void hosts_each_claiming(const void *hosts, const char *claim,
+	bool (*look)(void *search, const struct offered_list *l), void *search);
 size_t hosts_count_services(const struct hosts *h);
 /* Returns whether all nodes that offer something are trusted. A document may come before the overlay knows its node. */
 bool hosts_are_all_known(const struct hosts *h);

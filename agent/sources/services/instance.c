@@ -353,6 +353,7 @@ static struct offered tell_crashed(const struct instance *in)
 	o.backup_if_primary = o.unclear = false;
 	o.container = (struct container_port){};
 	o.lease = (struct lease){};
+	o.admission = ADMISSION_OFFERED;
 	return o;
 }
 

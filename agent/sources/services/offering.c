@@ -55,11 +55,13 @@ struct maker {
 static void reject(struct maker *g, const char *task, const struct offered *o, const char *why,
 	const char *fix)
 {
+	const char *key = o->admission == ADMISSION_REFUSED ? REJECT_KEY_PROJECT : REJECT_KEY_TAG;
+
 	reject_add(&g->to->rejects,
 		&(struct rejection){.reason = REJECT_LABEL,
 			.task = task,
 			.framework = g->zone,
-			.key = o->owner ? REJECT_KEY_TAG : "vip",
+			.key = o->owner ? key : "vip",
 			.value = o->vip,
 			.fix = fix},
 		"%s", why);
@@ -297,10 +299,14 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 		.sick = o->sick,
 		.crashed = o->state == OFFERED_CRASHED,
 		.crash = o->crash,
+		.is_held = o->admission == ADMISSION_HELD && o->state == OFFERED_UNTRIED,
 		.container = o->container,
 		.origin = {.instance = o->origin,
 			.owner = o->owner,
-			.objection = find_objection(from, o)}};
+			.objection = find_objection(from, o),
+			.project = o->project,
+			.image = o->image,
+			.shares = o->joins}};
 	struct offer offer = {.name = OFFER_NO_NAME,
 		.weight = weight_reason(from, o) == WEIGHT_HEALTHY,
 		.weight_reason = weight_reason(from, o),

@@ -15,8 +15,8 @@
 #include "agent/sources/services/losses.h"
 #include "agent/sources/services/units.h"
 
-/* The head of the state file. A line "boot ID" follows, and then what offered_to_state(), units_to_state() and
- * losses_to_state() write. */
+/* The head of the state file. A line "boot ID" follows, and then what offered_to_state(), units_to_state(),
+ * losses_to_state(), projects_to_state() and withheld_to_state() write. */
 #define FORMAT "vipd own-services 1"
 /* Service files are read this long after the last inotify event, because an editor causes several events for one
  * change. */
@@ -36,6 +36,8 @@ struct own_services {
 	struct programs programs;
 	struct instances instances;
 	struct losses losses;
+	struct projects projects;
+	struct withheld withheld;
 	/* The last reading of the files, and what is derived from the instances, with the names that their owners
 	 * reserve. */
 	struct offered_list files, all;
@@ -68,6 +70,8 @@ static void save(struct own_services *o)
 	fprintf(f, "boot %s\n%s", boot_id(), services);
 	units_to_state(&o->instances, f);
 	losses_to_state(&o->losses, f);
+	projects_to_state(&o->projects, f);
+	withheld_to_state(&o->withheld, f);
 	fclose(f);
 	if (o->saved ? strcmp(o->saved, text) == 0 : o->all.n == 0)
 		return;
@@ -122,6 +126,8 @@ static void load(struct own_services *o, const char *path)
 		if (!service->owner)
 			(void)offered_add_copy(&o->files, &in->wanted);
 	}
+	projects_from_state(&o->projects, o->saved, &o->all);
+	withheld_from_state(&o->withheld, o->saved, wall_us());
 	losses_from_state(&o->losses, o->saved);
 	(void)losses_follow(&o->losses, &o->instances, 0);
 }
@@ -402,6 +408,16 @@ bool own_services_are_known(const struct own_services *o)
 	return o->known;
 }
 
+struct projects *own_services_projects(struct own_services *o)
+{
+	return &o->projects;
+}
+
+struct withheld *own_services_withheld(struct own_services *o)
+{
+	return &o->withheld;
+}
+
 const struct checks *own_services_checks(const struct own_services *o)
 {
 	return o->checks;
@@ -465,6 +481,8 @@ struct own_services *own_services_free(struct own_services *o)
 	state_file_free(o->file);
 	instances_done(&o->instances);
 	losses_done(&o->losses);
+	projects_done(&o->projects);
+	withheld_done(&o->withheld);
 	offered_done(&o->files);
 	offered_done(&o->all);
 	mistakes_done(&o->mistakes);

@@ -13,6 +13,8 @@
 #include "agent/sources/services/checks.h"
 #include "agent/sources/services/files.h"
 #include "agent/sources/services/hosts.h"
+#include "agent/sources/services/projects.h"
+#include "agent/sources/services/withheld.h"
 
 struct own_services;
 
@@ -51,5 +53,8 @@ const struct instances *own_services_instances(const struct own_services *o);
 /* Returns whether the list is complete. After a start without the state file, vipd does not know which checks passed
  * before. The result is then false until each check has run once and the tagged services are set. */
 bool own_services_are_known(const struct own_services *o);
+/* Changes of these two are saved at the next own_services_set_tagged(). */
+struct projects *own_services_projects(struct own_services *o);
+struct withheld *own_services_withheld(struct own_services *o);
 const struct checks *own_services_checks(const struct own_services *o);
 const struct mistakes *own_services_mistakes(const struct own_services *o);

@@ -38,6 +38,9 @@ void offered_free_texts(struct offered *o)
 	free(o->fix);
 	free(o->problem);
 	free(o->unit);
+	free(o->project);
+	free(o->joins);
+	free(o->image);
 }
 
 void offered_drop_services(struct offered_list *l)
@@ -124,6 +127,9 @@ struct offered offered_copy(const struct offered *o)
 	copy.fix = copy_text(o->fix);
 	copy.problem = copy_text(o->problem);
 	copy.unit = copy_text(o->unit);
+	copy.project = copy_text(o->project);
+	copy.joins = copy_text(o->joins);
+	copy.image = copy_text(o->image);
 	return copy;
 }
 
@@ -832,9 +838,29 @@ static void write_own(FILE *f, const struct offered *o)
 		fprintf(f, "interval %" PRIu64 "\n", o->check_interval);
 }
 
-/* `room` is the most bytes of all remarks. */
-static char *to_text(const struct offered_list *l, bool own, size_t room)
+static const char *const admissions[] = {[ADMISSION_UNDECIDED] = "undecided",
+	[ADMISSION_REFUSED] = "refused",
+	[ADMISSION_HELD] = "held"};
+
+/* The most bytes for each kind of remark. In a full document, the first kinds are served first. */
+enum { ROOM_PROJECTS, ROOM_CAUSES, ROOM_IMAGES, N_ROOMS };
+struct rooms {
+	size_t of[N_ROOMS];
+};
+static const struct rooms unlimited = {{SIZE_MAX, SIZE_MAX, SIZE_MAX}};
+
+static void write_container(FILE *f, const struct offered *o, struct rooms *room)
 {
+	AUTO_FREE char *both = o->project && o->joins ? xasprintf("%s %s", o->project, o->joins) : NULL;
+
+	write_remark(f, "project", str_or(both, o->project), &room->of[ROOM_PROJECTS]);
+	write_remark(f, "admission", admissions[o->admission], &room->of[ROOM_PROJECTS]);
+	write_remark(f, "image", o->image, &room->of[ROOM_IMAGES]);
+}
+
+static char *to_text(const struct offered_list *l, bool own, struct rooms rooms)
+{
+	size_t *room = &rooms.of[ROOM_CAUSES];
 	char *text = NULL;
 	size_t n;
 	FILE *f = xopen_memstream(&text, &n);
@@ -847,10 +873,10 @@ static char *to_text(const struct offered_list *l, bool own, size_t room)
 		const struct offered *o = &l->list[i];
 
 		write_service(f, o);
-		write_remark(f, "why", o->problem, &room);
+		write_remark(f, "why", o->problem, room);
 		if (own)
 			write_own(f, o);
-		write_remark(f, "fix", o->fix, &room);
+		write_remark(f, "fix", o->fix, room);
 		if (o->routers)
 			fprintf(f, "routers %s\n", o->routers);
 		if (o->listens_only6)
@@ -859,7 +885,8 @@ static char *to_text(const struct offered_list *l, bool own, size_t room)
 			write_lease(f, &o->lease, own);
 		if (o->sick)
 			fputs(SICK_LINE "\n", f);
-		write_remark(f, "crash", crash_words[o->crash], &room);
+		write_remark(f, "crash", crash_words[o->crash], room);
+		write_container(f, o, &rooms);
 	}
 	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
 		fprintf(f, "claim %s %s %" PRIu64 " %" PRIu64 "\n", c->owner, c->what, c->since,
@@ -870,14 +897,23 @@ static char *to_text(const struct offered_list *l, bool own, size_t room)
 
 char *offered_to_text(const struct offered_list *l)
 {
-	AUTO_FREE char *bare = to_text(l, false, 0);
+	char *text = to_text(l, false, unlimited);
+	struct rooms rooms = {};
 
-	return to_text(l, false, DOCUMENT_BYTES_MAX - MIN(strlen(bare), DOCUMENT_BYTES_MAX));
+	if (strlen(text) <= DOCUMENT_BYTES_MAX)
+		return text;
+	for (size_t kind = 0; kind <= N_ROOMS; kind++) {
+		free(text);
+		text = to_text(l, false, rooms);
+		if (kind < N_ROOMS)
+			rooms.of[kind] = DOCUMENT_BYTES_MAX - MIN(strlen(text), DOCUMENT_BYTES_MAX);
+	}
+	return text;
 }
 
 char *offered_to_state(const struct offered_list *l)
 {
-	return to_text(l, true, SIZE_MAX);
+	return to_text(l, true, unlimited);
 }
 
 /* A word of a later version says nothing. */
@@ -975,6 +1011,16 @@ static bool take_tagged(struct offered *o, const char *line)
 		set_text(&o->fix, value, strnlen(value, SERVICE_PROBLEM_MAX));
 	} else if (strncmp(line, "why ", 4) == 0) {
 		set_text(&o->problem, value, strnlen(value, SERVICE_PROBLEM_MAX));
+	} else if (strncmp(line, "project ", 8) == 0) {
+		set_text(&o->project, value, MIN(strcspn(value, " "), SERVICE_NAME_MAX));
+		if (rest)
+			set_text(&o->joins, rest + 1, strnlen(rest + 1, SERVICE_NAME_MAX));
+	} else if (strncmp(line, "image ", 6) == 0) {
+		set_text(&o->image, value, strnlen(value, SERVICE_IMAGE_MAX));
+	} else if (strncmp(line, "admission ", 10) == 0) {
+		for (size_t i = 0; i < ARRAY_SIZE(admissions); i++)
+			if (str_equal(value, admissions[i]))
+				o->admission = (enum admission)i;
 	} else if (strncmp(line, "lease ", 6) == 0) {
 		for (size_t i = 0; i < ARRAY_SIZE(lease_terms); i++)
 			if (strcmp(value, lease_terms[i]) == 0)

@@ -47,7 +47,13 @@
  * counts. A mistake has those routers that lead to no backend.
  *
  * An instance that has crashed has the word "crashed". It has the line `why`, and a container `by`.
- * The result "stays" is for `outlasts_others`. A last line "crash final" or "crash loops" tells enum crash_news.
+ * The result "stays" is for `outlasts_others`. A line "crash final" or "crash loops" tells enum crash_news.
+ *
+ * A container's last lines are these. With "admission", its result is not "ok", so readers that skip it send no client:
+ *
+ *	project green shop		Compose's project, and the label vipd.project
+ *	admission held			or "undecided", or with "wrong" also "refused" (enum admission)
+ *	image shop/web:1.4
  *
  * agent/base/ini.h has the syntax of the files. Pure.
  */
@@ -76,6 +82,7 @@
 #define SERVICE_ROUTES_MAX 1000
 #define SERVICE_ROUTERS_MAX 4000
 #define SERVICE_PROBLEM_MAX 200
+#define SERVICE_IMAGE_MAX 120
 
 /* What a service's check has said. */
 enum offered_state {
@@ -89,6 +96,14 @@ enum offered_state {
 	OFFERED_MISTAKEN, /* it is no service; `vip` and `problem` tell of a tag */
 	/* A container or a unit has crashed (losses.h). It gets no connections. */
 	OFFERED_CRASHED,
+};
+
+/* Whether this node offers a container that asks for a name. */
+enum admission : uint8_t {
+	ADMISSION_OFFERED,
+	ADMISSION_UNDECIDED, /* Another project may have the name (projects.h). */
+	ADMISSION_REFUSED,   /* Another project had it. */
+	ADMISSION_HELD,      /* It is well, but a rollout holds it out (withheld.h). */
 };
 
 /* Where a check asks a port that is not the service's. */
@@ -151,6 +166,9 @@ struct offered {
 	char *routers;  /* the same without the group, as router_format() writes them */
 	char *fix;      /* of a mistake; NULL: nothing to say */
 	char *problem;  /* why it is in its state; NULL: nothing to say */
+	/* A container's project in Compose, the one that its label vipd.project names, and its image. Each may be NULL. */
+	char *project, *joins, *image;
+	enum admission admission;
 	uint8_t family; /* its port is open only in this one; 0: in both */
 	/* It listens at its node's spare IPv6 address, and not at the IPv4 address. Its line is not counted in
 	 * SERVICES_TEXT_MAX, so over 450 such services with the longest texts would not fit into the document. */
@@ -304,7 +322,7 @@ size_t offered_read(struct offered_list *to, const struct offered_file *file, FI
 /* Adds the services of `before` (may be NULL) that came from a file that cannot be read; `path` NULL: from any file. */
 void offered_keep(struct offered_list *to, const struct offered_list *before, const char *path);
 
-/* The document, with as many lines "why" and "fix" as fit; the caller frees. */
+/* The document, with as many lines "project", "why", "fix" and "image" as fit; the caller frees. */
 char *offered_to_text(const struct offered_list *l);
 /* Survives any bytes. */
 void offered_from_text(struct offered_list *ret, const void *text, size_t n);

@@ -355,6 +355,30 @@ void services_set_tagged(struct services *s, const struct offered_list *const *l
 	own_services_set_tagged(s->own, lists, n);
 }
 
+bool services_decide_projects(struct services *s, const struct offered_list *reading)
+{
+	return s->of_others != KNOWLEDGE_NONE &&
+	       projects_decide(own_services_projects(s->own), reading,
+		       &(struct project_others){hosts_each_claiming, s->hosts});
+}
+
+const struct projects *services_projects(const struct services *s)
+{
+	return own_services_projects(s->own);
+}
+
+void services_hold(struct services *s, const char *id, uint64_t duration)
+{
+	const uint64_t now = wall_us();
+
+	withheld_set(own_services_withheld(s->own), id, now + duration, now);
+}
+
+const struct withheld *services_withheld(const struct services *s)
+{
+	return own_services_withheld(s->own);
+}
+
 void services_follow_ports(
 	struct services *s, const struct listeners *ports, const struct target_finder *finder)
 {

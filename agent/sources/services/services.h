@@ -37,6 +37,12 @@ void services_check_complete(struct services *s);
 
 /* Replaces this node's services that tags offer. */
 void services_set_tagged(struct services *s, const struct offered_list *const *lists, size_t n);
+/* As projects_decide(). It decides nothing while the services of the other nodes are not known. */
+bool services_decide_projects(struct services *s, const struct offered_list *reading);
+const struct projects *services_projects(const struct services *s);
+/* Holds a container out for so many microseconds from the next reading on; 0 lets it go. */
+void services_hold(struct services *s, const char *id, uint64_t duration);
+const struct withheld *services_withheld(const struct services *s);
 /* As own_services_follow_ports(). */
 void services_follow_ports(
 	struct services *s, const struct listeners *ports, const struct target_finder *finder);

@@ -165,7 +165,8 @@ static struct entry draft_entry(
 
 static size_t size_of_origin(const struct service_origin *o)
 {
-	return size_of_text(o->instance) + size_of_text(o->owner) + size_of_text(o->objection);
+	return size_of_text(o->instance) + size_of_text(o->owner) + size_of_text(o->objection) +
+	       size_of_text(o->project) + size_of_text(o->image);
 }
 
 static size_t size_of_entry(const struct entry *e)
@@ -198,6 +199,8 @@ static struct entry *copy_entry(struct epoch *epoch, const struct entry *draft)
 		notes->origin.instance = put_text(&at, notes->origin.instance);
 		notes->origin.owner = put_text(&at, notes->origin.owner);
 		notes->origin.objection = put_text(&at, notes->origin.objection);
+		notes->origin.project = put_text(&at, notes->origin.project);
+		notes->origin.image = put_text(&at, notes->origin.image);
 	}
 	return e;
 }
