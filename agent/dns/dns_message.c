@@ -274,13 +274,27 @@ static void take_name(const struct dns_source *source, const struct dns_name *na
 	t->exists |= name->has_below || addresses[0].family || addresses[1].family;
 }
 
+/* The VIP "db.my_shop" has the name "db.my-shop", and both spellings find it. An underscore that begins a label is for SRV
+ * records. No label is as long as the code of an underscore. */
+static const uint8_t *with_dashes(const uint8_t *key, size_t n, uint8_t buf[static NAME_SIZE])
+{
+	if (!memchr(key, '_', n))
+		return key;
+	memcpy(buf, key, n);
+	for (size_t at = 0; at < n; at += 1U + key[at])
+		for (size_t i = at + 2; i <= at + key[at]; i++)
+			buf[i] = key[i] == '_' ? '-' : key[i];
+	return buf;
+}
+
 /* A service may be called "web.all". It then has that name, even while it does not resolve. */
 static void find_vip(
-	const struct dns_source *source, const uint8_t *key, size_t n_key, struct target *t)
+	const struct dns_source *source, const uint8_t *asked, size_t n_key, struct target *t)
 {
+	uint8_t plain[NAME_SIZE], dashed[NAME_SIZE];
+	const uint8_t *key = with_dashes(asked, n_key, dashed);
 	const struct dns_name *name = dns_zone_find(source->zone, key, n_key);
 	size_t n_zone = t->n_key - t->n_relative, n;
-	uint8_t plain[NAME_SIZE];
 
 	if (source->looked_up)
 		source->looked_up(source->userdata, key, n_key);
