@@ -27,6 +27,8 @@ static void parse_line(struct name_servers *s, char *line)
 		}
 		s->rotate |= strcmp(key, "options") == 0 && strcmp(word, "rotate") == 0;
 		s->by_tcp |= strcmp(key, "options") == 0 && strcmp(word, "use-vc") == 0;
+		if (strcmp(key, "options") == 0 && str_starts_with(word, "ndots:"))
+			s->searches_last = strtol(word + strlen("ndots:"), NULL, 10) == 0;
 	}
 }
 
@@ -45,6 +47,20 @@ struct name_servers name_servers_read(const char *path)
 	AUTO_FREE char *text = file_content(path);
 
 	return name_servers_parse(text);
+}
+
+bool resolv_conf_searches(const char *text, const char *zone)
+{
+	AUTO_FREE char *copy = xstrdup(str_or(text, "")), *below = xasprintf(".%s", zone);
+
+	for (char *lines = copy, *line; (line = strsep(&lines, "\n"));) {
+		char *rest, *word, *key = strtok_r(strsep(&line, "#;"), BLANKS, &rest);
+
+		while (str_equal(key, "search") && (word = strtok_r(NULL, BLANKS, &rest)))
+			if (strcmp(word, zone) == 0 || str_ends_with(word, below))
+				return true;
+	}
+	return false;
 }
 
 bool name_servers_have(const struct name_servers *s, const char *address)

@@ -24,11 +24,14 @@ struct name_servers {
 		links[NAME_SERVERS_LISTED_MAX]; /* The index of the interface after a "%", or 0. */
 	enum name_reply replies[NAME_SERVERS_MAX];
 	bool rotate, by_tcp;
+	bool searches_last; /* `ndots:0` holds, so even a name without a dot is first asked as it is. */
 };
 
 /* `text` is the content of resolv.conf, or NULL. All replies are REPLY_NONE. */
 struct name_servers name_servers_parse(const char *text);
 /* The same for a file, which may be missing. */
 struct name_servers name_servers_read(const char *path);
+/* Returns whether the `search` list of resolv.conf has this zone, or a domain in it. `text` may be NULL. */
+bool resolv_conf_searches(const char *text, const char *zone);
 /* Returns whether the file lists this address. */
 bool name_servers_have(const struct name_servers *s, const char *address);

@@ -78,10 +78,26 @@ static void report(const struct facts *f, enum server_answer result, struct find
 			results[result].text, n, plural((int64_t)n));
 }
 
+/* Docker sets `ndots:0` in each container on a network of the user's, which those of Compose are. */
+static void report_search(const struct containers *c, struct findings *out)
+{
+	AUTO_FREE char *evidence =
+		xasprintf("the resolv.conf of process %d has ndots:0", c->searching_last);
+
+	if (c->n_searching_last)
+		findings_add(out, SEVERITY_WARNING, evidence,
+			"add dns_opt: [\"ndots:1\"] beside dns_search, or --dns-option=ndots:1",
+			"short names miss their VIPs in %zu container%s with dns_search: musl does "
+			"not "
+			"search, and a container with that name wins even while it is drained",
+			c->n_searching_last, plural((int64_t)c->n_searching_last));
+}
+
 void check_container_names(const struct facts *f, struct findings *out)
 {
 	const struct name_facts *name = &f->name;
 
+	report_search(&f->containers, out);
 	if ((!name->server && !name->is_caught) || (!f->containers.n && !f->containers.hidden))
 		return;
 	if (f->containers.hidden)

@@ -199,6 +199,10 @@ static void add_container(const struct search *s, int pid)
 		return;
 	conf = c->n < GROUPS_MAX ? read_inside(pid, "/etc/resolv.conf") : NULL;
 	g.servers = name_servers_parse(conf);
+	if (g.servers.searches_last &&
+		resolv_conf_searches(conf, facts_config(s->f, "services_zone", "vip.internal")) &&
+		!c->n_searching_last++)
+		c->searching_last = pid;
 	if (g.servers.by_tcp)
 		g.not_caught = "it has `options use-vc`";
 	if (!s->f->name.is_caught)

@@ -31,6 +31,9 @@ struct containers {
 	bool hidden;
 	size_t n;
 	struct container_group *groups;
+	/* This many containers have vipd's zone in their search list and the option `ndots:0`. The first has this process. */
+	size_t n_searching_last;
+	int searching_last;
 };
 
 struct facts;
