@@ -14,7 +14,7 @@ ring_long-kernel() {
 	in_parts kernel long-kernel-failover 2 -m 'long or random' $failovers && return $status
 }
 
-with_new_docker() { VIPD_DOCKER=$VIPD_NEW_DOCKER "$@"; }
+with_new_docker() { VIPD_DOCKER=$VIPD_NEW_DOCKER VIPD_COMPOSE=$VIPD_NEW_COMPOSE "$@"; }
 
 # A Docker that does not start only skips its scenarios. So this part also fails if none has passed.
 ring_long-docker() {

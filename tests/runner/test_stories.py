@@ -22,6 +22,8 @@ NEEDS = {
     "netns/test_other_database.py": "databases",
     "netns/test_overlay_versions.py": "the last release",
     "netns/test_page*.py": "a browser",
+    "netns/test_projects.py": "Docker",
+    "netns/test_rollout.py": "Docker and Compose",
     "netns/test_routers.py": "Docker",
     "netns/test_year.py": "a minute",
     "kernel/test_migrate.py": "a kernel with NAT",

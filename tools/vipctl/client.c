@@ -224,6 +224,12 @@ int client_try(const char *socket, const char *method, const char *path, json_ob
 	return ask(socket, method, path, NULL, QUIET, ret);
 }
 
+int client_try_send(const char *socket, const char *method, const char *path, const char *body,
+	json_object **ret)
+{
+	return ask(socket, method, path, body, QUIET, ret);
+}
+
 json_object *client_get(const char *socket, const char *route, const char *query)
 {
 	AUTO_FREE char *escaped = client_escape(query), *path = xasprintf("%s%s", route, escaped);

@@ -11,6 +11,9 @@ int client_ask(const char *socket, const char *method, const char *path, json_ob
 /* The same in silence. Returns 0 or a negative errno: -ECONNREFUSED if no vipd runs, -EREMOTEIO if it answers with an
  * error. */
 int client_try(const char *socket, const char *method, const char *path, json_object **ret);
+/* As client_try(), with a body. */
+int client_try_send(const char *socket, const char *method, const char *path, const char *body,
+	json_object **ret);
 
 /* As client_ask() for a GET whose answer is an array, but hands over one element at a time, and then puts it. A long array
  * needs no more memory than a short one. With `quiet` it returns as client_try(). */

@@ -25,6 +25,7 @@ static inline const char *option_value(const char *word, const char *name, const
 /* One that a command has beside those: "--last=N" or "--once", and what it does. */
 struct own_option {
 	const char *form, *help;
+	char letter; /* "-f FILE" means the same; 0: it has no short form */
 };
 #define OWN_OPTIONS_MAX 15
 
@@ -88,6 +89,8 @@ int run_undrain(const struct options *o, int argc, char **argv);
 bool parse_time(const char *text, unsigned long *ret);
 /* vipctl_wait.c */
 int run_wait(const struct options *o, int argc, char **argv);
+/* rollout/command.c */
+int run_rollout(const struct options *o, int argc, char **argv);
 /* vipctl_doctor.c */
 int run_doctor(const struct options *o, int argc, char **argv);
 /* vipctl_why.c */
