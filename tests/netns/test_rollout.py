@@ -188,7 +188,7 @@ def test_the_first_rollout_counts_and_one_service(shop):
     assert shop.runs("web", "v1", 3) and not shop.containers("debug")
     write("v1", scale=2)
     assert "web: keep 2, and remove 1\n" in shop.rollout().stdout
-    shop.docker.docker("kill", "shop-web-1")
+    shop.docker.docker("kill", min(shop.containers("web")))
     write("v2")
     shop.rollout("api")
     assert shop.runs("api", "v2", 1) and len(shop.containers("web")) == 2
@@ -264,3 +264,88 @@ def test_an_old_container_gets_its_hook(shop):
                                         deploy={"update_config": {"order": "start-first"}})})
         shop.rollout()
     assert (shop.dir / "flags" / "stopped").read_text() == "a$b\n"
+
+
+@pytest.mark.long
+def test_an_image_that_one_service_builds_and_another_runs(shop):
+    (shop.dir / "Dockerfile").write_text("FROM hello\nARG RELEASE\nENV RELEASE=$RELEASE\n")
+    for release in "v1", "v2":
+        image = f"127.0.0.1:1/app:{release}"  # no registry listens there
+        shop.write({"web": {**shop.offered("web", hello(release)), "image": image,
+                            "build": {"context": ".", "args": {"RELEASE": release}}},
+                    "migrate": {"image": image, "command": "busybox true"}})
+        assert "Running docker compose build web\n" in shop.shell("DOCKER_BUILDKIT=0 vipctl rollout").stdout
+    assert [b["image"] for b in wait_used(shop.client, "web:8080", 1)] == [image]
+
+
+def write_with_migration(shop, release, script, **more):
+        database = f"trap 'echo stop >>/flags/log; exit' TERM; busybox sleep 9999 & wait # {release}"
+    shop.write({"db": {"image": "hello", "command": sh(database), "volumes": ["./flags:/flags"]},
+                "migrate": {"image": "hello", "command": sh(script), "volumes": ["./flags:/flags"],
+                            "depends_on": ["db"], **more},
+                "web": shop.offered("web", hello(release), depends_on={
+                    "migrate": {"condition": "service_completed_successfully"}})})
+
+
+@pytest.mark.long
+def test_a_migration_that_was_left_running_keeps_its_database(shop):
+    write_with_migration(shop, "v1", "until [ -e /flags/ok ]; do busybox sleep 0.1; done; echo done >>/flags/log")
+    first = shop.start_rollout()
+    wait_output(first, "Waiting: shop-migrate-1 has not ended yet")
+    first.signal("INT")
+    wait_end(first, 1)
+    write_with_migration(shop, "v2", "true")
+    second = shop.start_rollout()
+    wait_output(second, "Waiting for shop-migrate-1, which still runs.")
+    (shop.dir / "flags" / "ok").touch()
+    wait_end(second, 0)
+    assert (shop.dir / "flags" / "log").read_text() == "done\nstop\n"
+    assert shop.rollout().stdout == "Nothing has changed.\n"
+
+
+@pytest.mark.long
+def test_a_migration_that_keeps_restarting_ends_the_rollout(shop):
+    write_with_migration(shop, "v1", "exit 1", restart="on-failure")
+    assert "shop-migrate-1 has restarted 10 times" in shop.rollout(status=1).stderr
+    write_with_migration(shop, "v1", "true", restart="on-failure")
+    shop.rollout()
+
+
+@pytest.mark.long
+def test_a_program_that_keeps_crashing_inside_its_container_is_refused(shop):
+    shop.write({"web": shop.offered("web", hello("v1"))})
+    shop.up()
+    wait_used(shop.docker.node, "web:8080", 1)
+    loop = f"trap exit TERM; while :; do busybox timeout -s KILL 2 {hello('v2')}; busybox sleep 4; done"
+    shop.write({"web": shop.offered("web", sh(loop))})
+    assert "shop-web-2 does not serve" in shop.rollout(status=1).stderr
+    assert shop.runs("web", "v1", 1)
+
+
+@pytest.mark.long
+def test_going_back_keeps_the_only_container_that_works(shop):
+    shop.write({"api": shop.offered("api", hello("v1")), "web": shop.offered("web", sh(IDLE))})
+    shop.up()
+    wait_used(shop.docker.node, "api:8080", 1)
+    shop.write({"api": shop.offered("api", sh("busybox sleep 3; exit 1")), "web": shop.offered("web", hello("v2"))})
+    assert "The old containers go on. Not undone: web." in shop.rollout(status=1).stderr
+    assert shop.runs("api", "v1", 1) and answers(shop, "web:8080") == ["v2"]
+
+
+@pytest.mark.long
+def test_a_service_that_would_lose_its_shared_name_is_refused(shop):
+    def write(release, **labels):
+        shop.write({"db": shop.offered("db", hello(release), labels, container_name="db")})
+    write("v1")
+    shop.docker.serve("other", "-p", "80", "-l", "vipd.vip=db:8080:80", "-l", "com.docker.compose.project=other")
+    wait_used(shop.docker.node, "db:8080", 1)
+    shop.docker.docker("stop", "-t", "0", "other")
+    wait_used(shop.docker.node, "db:8080", 0)
+    shop.up()
+    wait_used(shop.docker.node, "db:8080", 1)
+    shop.docker.docker("start", "other")
+    wait_used(shop.docker.node, "db:8080", 2)
+    write("v2")
+    assert "would then lose db:8080 to the project other" in shop.rollout(status=1).stderr
+    write("v2", **{"vipd.project": "other"})
+    shop.rollout()

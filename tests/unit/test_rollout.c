@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* The plan of `vipctl rollout`, and the reader of Compose's dry run. JSON has single quotes here. */
-#include "tools/vipctl/rollout/plan.h"
+#include "tools/vipctl/rollout/refusals.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,7 +17,7 @@
 struct world {
 	struct arena *arena;
 	struct containers all;
-	json_object *config, *images;
+	json_object *config, *images, *named;
 	struct plan plan;
 };
 
@@ -26,6 +26,7 @@ static void world_done(struct world *w)
 	containers_done(&w->all);
 	json_object_put(w->config);
 	json_object_put(w->images);
+	json_object_put(w->named);
 	arena_free(w->arena);
 }
 #define WORLD(w) CLEANUP(world_done) struct world w = {arena_new()}
@@ -57,7 +58,8 @@ static void plan(struct world *w, const char *services)
 	w->config = json_tokener_parse(
 		arena_printf(w->arena, "{'name':'shop','services':{%s}}", services));
 	assert_non_null(w->config);
-	w->plan = plan_rollout(w->config, w->images, &w->all, w->arena);
+	w->plan = plan_begin(w->config, w->named, w->arena);
+	plan_decide(&w->plan, w->config, w->images, &w->all, w->arena);
 }
 
 /* Describes each changed service by its name and wave, with "+" if it starts beside, and "late" if it is. */
@@ -138,6 +140,37 @@ static void test_what_is_needed_goes_first_and_workers_last(void **state)
 									"report") "}");
 	assert_string_equal(order_of(&w), "db:0 migrate:1 web+2 worker:1late sidecar:1");
 	assert_int_equal(w.plan.n_waves, 3);
+}
+
+static void test_a_named_service_is_planned_with_the_whole_file(void **state)
+{
+	WORLD(w);
+
+	w.named = json_tokener_parse("['migrate','web','linked']");
+	add_old(&w, "web");
+	add_old(&w, "sidecar");
+	add_old(&w, "linked");
+	plan(&w, "'api':{'links':['linked:alias']," NEEDS_JOB(
+			 "migrate") "},'migrate':{},'web':{" VIP "},"
+				    "'linked':{" VIP
+				    "},'sidecar':{'network_mode':'service:web'," NEEDS("web") "}");
+	assert_string_equal(order_of(&w), "migrate:0late web:0late linked:0late sidecar:1late");
+	assert_true(plan_find(&w.plan, "migrate")->is_job);
+}
+
+static void test_a_renamed_database_gets_no_second_server(void **state)
+{
+	WORLD(w);
+	WORLD(orphans);
+	struct container *old = add(&orphans, "db", "old", "running",
+		"'Mounts':[{'Name':'data','Destination':'/d','RW':true}],'Config':{'Volumes':{'/"
+		"d':{}}}");
+
+	plan(&w, "'postgres':{" DATA "}");
+	assert_true(str_starts_with(refusals_find(&w.plan, w.config, &w.all, &orphans.all, w.arena),
+		"postgres would write to the volume of shop-db-0"));
+	old->state = CONTAINER_ENDED;
+	assert_null(refusals_find(&w.plan, w.config, &w.all, &orphans.all, w.arena));
 }
 
 static void test_nothing_has_changed(void **state)
@@ -249,6 +282,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_why_a_service_stops_first),
 		cmocka_unit_test(test_what_is_needed_goes_first_and_workers_last),
+		cmocka_unit_test(test_a_named_service_is_planned_with_the_whole_file),
+		cmocka_unit_test(test_a_renamed_database_gets_no_second_server),
 		cmocka_unit_test(test_nothing_has_changed),
 		cmocka_unit_test(test_the_count_is_that_of_the_largest_release),
 		cmocka_unit_test(test_of_too_many_the_dead_go),

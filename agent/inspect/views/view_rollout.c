@@ -71,6 +71,9 @@ static void put_backend(json_object *row, struct standing *s, size_t i)
 	put_string(row, "problem", problem);
 	put_string(
 		row, "fix", problem && !s->obstacle ? standing_backend_words(s, i).fix : nullptr);
+	if (s->projects[1])
+		put_string(row, "rival",
+			s->projects[str_equal(s->projects[0], b->notes->origin.project)]);
 	put_string(row, "drained_by", drain ? drain->by : nullptr);
 }
 

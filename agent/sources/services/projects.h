@@ -9,7 +9,7 @@
  *
  * A name is a VIP with its port and protocol, or a host name of vipd.host. Projects at different ports get none of each
  * other's clients. Two projects that start within the time that a document needs to spread are both offered; the
- * problem "project-shared" then tells of it.
+ * problem "project-shared" then tells of it. Nodes with 0.11.0 tell no projects, so staging can get in beside their containers.
  */
 #include "agent/sources/services/service.h"
 

@@ -9,7 +9,10 @@
 #include "tools/vipctl/rollout/child.h"
 #include "tools/vipctl/rollout/deploy.h"
 #include "tools/vipctl/rollout/engine.h"
+#include "tools/vipctl/rollout/images.h"
 #include "tools/vipctl/rollout/observe.h"
+#include "tools/vipctl/rollout/refusals.h"
+
 #include "tools/vipctl/rollout/traffic.h"
 
 static void rollout_done(struct rollout *r)
@@ -72,16 +75,21 @@ static bool is_held(const struct rollout *r, const struct container *c)
 /* The holds of a run that was killed go on, also during a long pull. */
 static bool make_plan(struct rollout *r, bool is_dry_run)
 {
+	CLEANUP(containers_done) struct containers others = {};
+	const char *refusal;
+
+	r->plan = plan_begin(r->config, r->selected, r->arena);
+	r->progress = arena_array(r->arena, r->plan.n + 1, sizeof(*r->progress));
 	if (!observe_once(r) || (!is_dry_run && !traffic_hold(r, is_held)) ||
-		!engine_get_images(r, !is_dry_run) || !observe_once(r))
+		!images_get(r, !is_dry_run) || !observe_once(r))
 		return false;
 	r->before = r->now;
 	r->now = (struct containers){};
-	if (!engine_dry_run(r) || !rollout_goes_on(r))
+	if (!engine_dry_run(r) || !engine_list(r, &others, true) || !rollout_goes_on(r))
 		return false;
-	r->plan = plan_rollout(r->config, r->images, &r->before, r->arena);
-	r->progress = arena_array(r->arena, r->plan.n, sizeof(*r->progress));
-	return true;
+	plan_decide(&r->plan, r->config, r->images, &r->before, r->arena);
+	refusal = refusals_find(&r->plan, r->config, &r->before, &others, r->arena);
+	return !refusal || rollout_fail(r, "%s", refusal);
 }
 
 /* ---- output ---- */
@@ -110,7 +118,8 @@ static void show_plan(const struct rollout *r)
 
 static bool is_not_undone(const struct rollout *r, const struct service_plan *s)
 {
-	return r->error && s->way == WAY_STOP_FIRST && progress_of(r, s)->stage == STAGE_BEGUN;
+	return r->error && progress_of(r, s)->stage == STAGE_BEGUN &&
+	       (s->way == WAY_STOP_FIRST || progress_of(r, s)->stays);
 }
 
 static void show_failure(const struct rollout *r, const char *result)
@@ -132,7 +141,7 @@ static const char *describe_failure(const struct rollout *r, enum outcome outcom
 			"repaired one.",
 		[OUTCOME_FAILED_LATE] = "That was after the verdict, so nothing is undone.",
 		[OUTCOME_NOT_WORKING] =
-			"This host has what the file says, but not all of it works.",
+			"This host has what the file says, but the last check has not passed.",
 	};
 	const char *names = "";
 	bool has_verdict = false;
@@ -164,16 +173,17 @@ static json_object *describe_service(const struct rollout *r, const struct servi
 	return o;
 }
 
-static int finish(const struct rollout *r, int status)
+static int finish(const struct rollout *r, int status, bool is_planned)
 {
 	AUTO_JSON json_object *answer = json_object_new_object();
 	json_object *services = json_object_new_array();
 
 	EACH_PLANNED (s, &r->plan)
-		json_object_array_add(services, describe_service(r, s));
+		if (s->is_chosen)
+			json_object_array_add(services, describe_service(r, s));
 	put_bool(answer, "ok", !status);
 	put_string(answer, "project", r->project);
-	put_bool(answer, "changed", r->plan.n_waves > 0);
+	put_bool(answer, "changed", r->plan.n_waves > 0 && is_planned);
 	json_object_object_add(answer, "services", services);
 	put_string(answer, "error", r->error);
 	put_string(answer, "log", r->log);
@@ -185,7 +195,7 @@ static int finish(const struct rollout *r, int status)
 static int give_up(const struct rollout *r, int status)
 {
 	show_failure(r, "No container has changed.");
-	return finish(r, status);
+	return finish(r, status, false);
 }
 
 int run_rollout(const struct options *o, int argc, char **argv)
@@ -210,5 +220,5 @@ int run_rollout(const struct options *o, int argc, char **argv)
 		show_failure(&r, describe_failure(&r, outcome));
 	else if (!is_dry_run || !r.plan.n_waves)
 		rollout_say(&r, r.plan.n_waves ? "Done." : "Nothing has changed.");
-	return finish(&r, outcome ? STATUS_FAILED : 0);
+	return finish(&r, outcome ? STATUS_FAILED : 0, true);
 }

@@ -17,8 +17,8 @@
 
 constexpr nsec_t READY_WITHIN = 60 * NSEC_PER_SEC;
 constexpr nsec_t WATCH_FOR = 10 * NSEC_PER_SEC;
-/* vipd may not have noticed yet that a program has ended, and other nodes need a moment to learn of a new backend. */
-constexpr nsec_t STEADY_FOR = NSEC_PER_SEC;
+/* New containers fail the watch if they are not ready for this much of it. */
+constexpr nsec_t WATCH_PATIENCE = WATCH_FOR / 2;
 
 /* ---- which containers ---- */
 
@@ -76,11 +76,16 @@ static bool is_newcomer(const struct rollout *r, const struct container *c)
 	return !before;
 }
 
-/* If the old containers have died meanwhile, the new ones are all that the service has. */
+static int rank_of(const struct container *c)
+{
+	return container_runs(c) ? 1 + (!c->problem && strcmp(c->health, "unhealthy") != 0) : 0;
+}
+
+/* A newcomer stays if the service has nothing as good to go back to. */
 static bool is_undone(const struct rollout *r, const struct container *c)
 {
 	EACH_CONTAINER (other, &r->now)
-		if (strcmp(other->service, c->service) == 0 && container_runs(other) &&
+		if (strcmp(other->service, c->service) == 0 && rank_of(other) >= rank_of(c) &&
 			!is_newcomer(r, other))
 			return is_newcomer(r, c);
 	return false;
@@ -119,7 +124,7 @@ static bool await_needs(struct rollout *r)
 	}
 	if (!is_any)
 		return observe_once(r);
-	return observe(r, (struct observation){.steady = has_new_backend ? STEADY_FOR : 0,
+	return observe(r, (struct observation){.steady = has_new_backend ? OBSERVE_STEADY : 0,
 				  .patience = READY_WITHIN});
 }
 
@@ -154,7 +159,8 @@ static bool replace(struct rollout *r)
 		!rollout_goes_on(r))
 		return false;
 	rollout_say(r, "Starting %s.", list_starting(r, WAY_STOP_FIRST));
-	is_ok = engine_stop(r, is_restarted_now) && engine_up(r, WAY_STOP_FIRST, true);
+	is_ok = engine_stop(r, is_restarted_now) && engine_create(r, WAY_STOP_FIRST) &&
+		engine_start(r, WAY_STOP_FIRST);
 	mark_begun(r, WAY_STOP_FIRST);
 	return is_ok;
 }
@@ -169,8 +175,8 @@ static bool start_beside(struct rollout *r)
 		return false;
 	rollout_say(r, "Starting %s beside the old containers.", list_starting(r, WAY_BESIDE));
 	is_ok = engine_remove(r, is_discarded_now) && observe_once(r) &&
-		engine_up(r, WAY_BESIDE, false) && observe_once(r) &&
-		traffic_hold(r, is_held_now) && engine_up(r, WAY_BESIDE, true);
+		engine_create(r, WAY_BESIDE) && observe_once(r) && traffic_hold(r, is_held_now) &&
+		engine_start(r, WAY_BESIDE);
 	mark_begun(r, WAY_BESIDE);
 	return is_ok;
 }
@@ -190,6 +196,12 @@ static bool await_changed(struct rollout *r, bool early)
 static bool is_watched(const struct rollout *r, const struct container *c)
 {
 	return progress_of(r, service_of(r, c))->is_awaited && is_wanted(r, c) && container_runs(c);
+}
+
+static bool has_run_once(const struct rollout *r, const struct container *c)
+{
+	return progress_of(r, service_of(r, c))->is_awaited && is_wanted(r, c) &&
+	       !container_runs(c);
 }
 
 static bool start_waves(struct rollout *r, bool early)
@@ -215,14 +227,16 @@ static bool start_and_watch(struct rollout *r, bool early)
 		return false;
 	if (!await_changed(r, early))
 		return observe_once(r) && traffic_undrain(r, is_wanted);
-	if (!observe(r, (struct observation){.steady = STEADY_FOR, .patience = READY_WITHIN}) ||
+	if (!observe(r, (struct observation){.steady = OBSERVE_STEADY, .patience = READY_WITHIN}) ||
 		!traffic_undrain(r, is_wanted) || !traffic_release(r))
 		return false;
+	if (*rollout_names(r, has_run_once))
+		rollout_say(r, "Ended with 0: %s.", rollout_names(r, has_run_once));
 	if (!*rollout_names(r, is_watched))
 		return true;
 	rollout_say(r, "Ready: %s. Watching for %d s.", rollout_names(r, is_watched),
 		(int)(WATCH_FOR / NSEC_PER_SEC));
-	return observe(r, (struct observation){.at_least = WATCH_FOR, .patience = WATCH_FOR});
+	return observe(r, (struct observation){.at_least = WATCH_FOR, .patience = WATCH_PATIENCE});
 }
 
 /* ---- the end ---- */
@@ -232,13 +246,6 @@ static bool remove_all(struct rollout *r, container_filter filter)
 	if (*rollout_names(r, filter))
 		rollout_say(r, "Removing %s.", rollout_names(r, filter));
 	return engine_remove(r, filter);
-}
-
-static bool go_back(struct rollout *r)
-{
-	r->ignores_interrupts = true;
-	return observe_once(r) && traffic_undrain(r, stays) && observe_drain(r, is_undone, false) &&
-	       remove_all(r, is_undone) && traffic_release(r);
 }
 
 const char *deploy_release(const struct rollout *r, const struct service_plan *s)
@@ -254,11 +261,13 @@ static void tell_events(struct rollout *r, bool early, bool is_refused)
 {
 	EACH_PLANNED (s, &r->plan) {
 		const char *release = deploy_release(r, s), *text;
+		const bool is_undone_service =
+			is_refused && s->way == WAY_BESIDE && !progress_of(r, s)->stays;
 
 		if (!s->way || s->is_early != early || progress_of(r, s)->stage != STAGE_BEGUN ||
 			!release || (s->only_shrinks && !is_refused))
 			continue;
-		if (is_refused && s->way == WAY_BESIDE)
+		if (is_undone_service)
 			text = arena_printf(r->arena,
 				"the release %s is refused, and %s goes on: %s", release,
 				str_or(s->old_release, "the old one"), r->error);
@@ -267,20 +276,33 @@ static void tell_events(struct rollout *r, bool early, bool is_refused)
 				s->old_release);
 		else
 			text = arena_printf(r->arena, "the release %s has started", release);
-		if (r->error && s->way != WAY_BESIDE)
+		if (r->error && !is_undone_service)
 			text = arena_printf(
 				r->arena, "%s, but the rollout has failed: %s", text, r->error);
 		traffic_tell(r, s, text);
 	}
 }
 
+static bool go_back(struct rollout *r)
+{
+	r->ignores_interrupts = true;
+	rollout_say(r, "Going back: %s", r->error);
+	if (!observe_once(r))
+		return false;
+	EACH_CONTAINER (c, &r->now)
+		progress_of(r, service_of(r, c))->stays |= is_newcomer(r, c) && stays(r, c);
+	tell_events(r, true, true);
+	return traffic_undrain(r, stays) && observe_drain(r, is_undone, false) &&
+	       remove_all(r, is_undone) && traffic_release(r);
+}
+
 /* An earlier run may have left a service that has stopped first, and never worked. The next host must not get it. */
 static bool check_kept(struct rollout *r)
 {
 	EACH_PLANNED (s, &r->plan)
-		progress_of(r, s)->is_awaited = true;
-	return observe(r,
-		       (struct observation){.patience = WATCH_FOR, .asks_vipd_about_kept = true}) &&
+		progress_of(r, s)->is_awaited = s->is_chosen;
+	return observe(r, (struct observation){.patience = WATCH_PATIENCE,
+				  .asks_vipd_about_kept = true}) &&
 	       traffic_undrain(r, is_wanted);
 }
 
@@ -289,11 +311,8 @@ enum outcome deploy(struct rollout *r)
 	bool is_ok;
 
 	if (!start_and_watch(r, true) || !observe_drain(r, is_leaving, true) ||
-		!observe(r, (struct observation){.patience = WATCH_FOR})) {
-		rollout_say(r, "Going back: %s", r->error);
-		tell_events(r, true, true);
+		!observe(r, (struct observation){.patience = WATCH_PATIENCE}))
 		return go_back(r) ? OUTCOME_WENT_BACK : OUTCOME_STUCK;
-	}
 	tell_events(r, true, false);
 	is_ok = remove_all(r, is_leaving) && start_and_watch(r, false);
 	tell_events(r, false, false);

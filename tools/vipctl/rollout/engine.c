@@ -80,26 +80,42 @@ bool engine_check(struct rollout *r)
 		host, r->docker_socket);
 }
 
-bool engine_read_config(struct rollout *r)
+static json_object *ask_config(struct rollout *r, json_object *named)
 {
 	json_object *words = words_new(r->compose, "config", "--format=json", nullptr);
+	AUTO_JSON json_object *config = nullptr;
 	struct child_result result;
 
-	add_words(words, r->selected);
+	add_words(words, named);
 	result = child_run(r, words, CHILD_QUIET);
 	if (!check(r, "compose config", result))
-		return false;
-	json_object_put(r->config);
-	r->config = json_tokener_parse(result.output);
-	r->project = text_at(r->config, "name");
-	if (!*r->project || strchr(r->project, '/') ||
-		!json_object_is_type(get(r->config, "services"), json_type_object))
-		return rollout_fail(
-			r, "docker compose config has printed no project with services");
-	return true;
+		return nullptr;
+	config = json_tokener_parse(result.output);
+	if (*text_at(config, "name") && !strchr(text_at(config, "name"), '/') &&
+		json_object_is_type(get(config, "services"), json_type_object))
+		return STEAL(config);
+	(void)rollout_fail(r, "docker compose config has printed no project with services");
+	return nullptr;
 }
 
-static int try_list(struct rollout *r, struct containers *to)
+/* Only the whole file says whether a named service is a job, or lends its namespace. */
+bool engine_read_config(struct rollout *r)
+{
+	AUTO_JSON json_object *part = length_of(r->selected) ? ask_config(r, r->selected) : nullptr;
+	json_object *services = get(part, "services");
+	struct json_object_iter i;
+
+	json_object_put(r->config);
+	r->config = r->error ? nullptr : ask_config(r, nullptr);
+	r->project = get_text(r->config, "name", nullptr);
+	if (r->config && services)
+		json_object_object_foreachC (services, i)
+			json_object_object_add(
+				get(r->config, "services"), i.key, json_object_get(i.val));
+	return r->config;
+}
+
+static int try_list(struct rollout *r, struct containers *to, bool of_others)
 {
 	AUTO_FREE char *filters =
 		xasprintf("{\"label\":[\"" COMPOSE_LABEL "project=%s\",\"" COMPOSE_LABEL
@@ -114,10 +130,12 @@ static int try_list(struct rollout *r, struct containers *to)
 		json_object *c = json_object_array_get_idx(list, i);
 		AUTO_FREE char *path = xasprintf("/containers/%s/json", text_at(c, "Id"));
 		AUTO_JSON json_object *details = nullptr;
+		const struct service_plan *s =
+			plan_find(&r->plan, text_at(get(c, "Labels"), COMPOSE_LABEL "service"));
 		int error;
 
-		if (!get(get(r->config, "services"),
-			    text_at(get(c, "Labels"), COMPOSE_LABEL "service")))
+		if ((s && s->is_chosen) == of_others)
+
 			continue;
 		error = client_try(r->docker_socket, "GET", path, &details);
 		if (error)
@@ -127,12 +145,12 @@ static int try_list(struct rollout *r, struct containers *to)
 	return 0;
 }
 
-bool engine_list(struct rollout *r, struct containers *to)
+bool engine_list(struct rollout *r, struct containers *to, bool of_others)
 {
 	for (int i = 0; i < LIST_TRIES; i++) {
 		struct containers fresh = {};
 
-		if (try_list(r, &fresh) == 0) {
+		if (try_list(r, &fresh, of_others) == 0) {
 			containers_done(to);
 			*to = fresh;
 			return true;
@@ -171,104 +189,25 @@ static void show_warnings(const char *errors)
  * output is the one that Debian's Compose has, too. */
 bool engine_dry_run(struct rollout *r)
 {
-	json_object *services = get(r->config, "services");
 	json_object *words = words_new(
 		r->compose, "--progress=plain", "--dry-run", "create", SAME_IMAGES, nullptr);
 	struct child_result result;
-	struct json_object_iter i;
 	const char *refusal;
 
-	json_object_object_foreachC (services, i)
-		if (count_containers(r, &r->before, i.key, false))
-			add_scale(r, words, i.key, count_containers(r, &r->before, i.key, false));
-	add_words(words, r->selected);
+	EACH_PLANNED (s, &r->plan) {
+		const size_t n = count_containers(r, &r->before, s->name, false);
+
+		if (n)
+			add_scale(r, words, s->name, n);
+		if (s->is_chosen && length_of(r->selected))
+			add_word(words, s->name);
+	}
 	result = child_run(r, words, CHILD_QUIET);
 	show_warnings(result.errors);
 	refusal = containers_take_dry_run(
 		&r->before, arena_printf(r->arena, "%s\n%s", result.output, result.errors));
 	return check(r, "compose --dry-run create", result) &&
 	       (!refusal || rollout_fail(r, "%s", refusal));
-}
-
-/* ---- images ---- */
-
-static void inspect_images(struct rollout *r)
-{
-	json_object *services = get(r->config, "services");
-	struct json_object_iter i;
-
-	json_object_put(r->images);
-	r->images = json_object_new_object();
-	json_object_object_foreachC (services, i) {
-		const char *name = plan_image(r->config, i.key, r->arena);
-		AUTO_FREE char *escaped = client_escape(name);
-		json_object *details = nullptr;
-
-		if (!get(r->images, name) &&
-			client_try(r->docker_socket, "GET",
-				arena_printf(r->arena, "/images/%s/json", escaped), &details) == 0)
-			json_object_object_add(r->images, name, details);
-	}
-}
-
-enum fetch : uint8_t { FETCH_PULL, FETCH_TRY_PULL, FETCH_BUILD };
-
-/* An image that can be built is built if it is still missing after the pull. */
-static bool needs_fetch(struct rollout *r, const char *service, enum fetch how)
-{
-	json_object *spec = get(get(r->config, "services"), service);
-	const char *policy = text_at(spec, "pull_policy");
-	const bool is_missing = !get(r->images, plan_image(r->config, service, r->arena));
-	const bool is_built = strcmp(policy, "build") == 0;
-	const bool refreshes = strcmp(policy, "always") == 0 || strcmp(policy, "daily") == 0 ||
-			       strcmp(policy, "weekly") == 0 || str_starts_with(policy, "every_");
-
-	if (how == FETCH_BUILD)
-		return get(spec, "build") && (is_missing || is_built);
-	return get(spec, "image") && (is_missing || refreshes) && !is_built &&
-	       strcmp(policy, "never") != 0 && !get(spec, "build") == (how == FETCH_PULL);
-}
-
-static bool fetch(struct rollout *r, enum fetch how, bool does_it)
-{
-	const char *verb = how == FETCH_BUILD ? "build" : "pull", *names = "";
-	json_object *services = get(r->config, "services");
-	AUTO_JSON json_object *words = words_new(r->compose, "--progress=plain", verb, nullptr);
-	struct json_object_iter i;
-	bool is_ok;
-
-	json_object_object_foreachC (services, i)
-		if (needs_fetch(r, i.key, how)) {
-			add_word(words, i.key);
-			names = arena_printf(r->arena, "%s %s", names, i.key);
-		}
-	if (*names)
-		rollout_say(r, "%s docker compose %s%s",
-			does_it ? "Running" : "A real run begins with", verb, names);
-	if (!*names || !does_it)
-		return true;
-	is_ok = child_run(r, STEAL(words), CHILD_SHOWN).is_ok;
-	inspect_images(r);
-	return rollout_goes_on(r) && (is_ok || how == FETCH_TRY_PULL ||
-					     rollout_fail(r, "docker compose %s has failed", verb));
-}
-
-bool engine_get_images(struct rollout *r, bool fetches)
-{
-	json_object *services = get(r->config, "services");
-	struct json_object_iter i;
-
-	inspect_images(r);
-	if (!fetch(r, FETCH_PULL, fetches) || !fetch(r, FETCH_TRY_PULL, fetches) ||
-		!fetch(r, FETCH_BUILD, fetches))
-		return false;
-	json_object_object_foreachC (services, i) {
-		const char *name = plan_image(r->config, i.key, r->arena);
-
-		if (fetches && !get(r->images, name) && !get(i.val, "provider"))
-			return rollout_fail(r, "the image %s of %s is missing", name, i.key);
-	}
-	return true;
 }
 
 /* ---- changing ---- */
@@ -278,32 +217,76 @@ static bool is_starting(const struct rollout *r, const struct service_plan *s, e
 	return s->way == way && progress_of(r, s)->stage == STAGE_STARTING;
 }
 
-/* With --no-deps, Compose finds the containers from which a service borrows only if their service is named, too. */
-static bool must_be_named(const struct rollout *r, const struct service_plan *s, enum way way)
+/* Returns for each service whether a starting one needs it, or with `only_lenders` borrows from it, also through others. */
+static bool *find_needed(const struct rollout *r, enum way way, bool only_lenders)
 {
-	EACH_PLANNED (other, &r->plan)
-		if (plan_borrows(other, s) && must_be_named(r, other, way))
-			return true;
-	return is_starting(r, s, way);
+	const struct service_plan *list = r->plan.list;
+	bool *is_needed = arena_array(r->arena, r->plan.n, sizeof(bool));
+
+	for (size_t i = r->plan.n; i-- > 0;)
+		for (size_t k = 0; k < i && (is_needed[i] || is_starting(r, &list[i], way)); k++)
+			is_needed[k] |= only_lenders
+						? plan_borrows(&list[i], &list[k])
+						: plan_condition(&list[i], &list[k]) != nullptr;
+	return is_needed;
 }
 
-bool engine_up(struct rollout *r, enum way way, bool starts)
+/* With --no-deps, Compose finds the containers from which a service borrows only if their service is named, too. So a job
+ * that lends its volumes runs once more. */
+static bool run_up(
+	struct rollout *r, enum way way, const char *mode, bool with_needs, bool recreates)
 {
-	AUTO_JSON json_object *words = words_new(r->compose, "--progress=plain", "up",
-		starts ? "--detach" : "--no-start", "--no-deps", SAME_IMAGES,
-		way == WAY_BESIDE ? "--no-recreate" : nullptr, nullptr);
-	const size_t n_before = length_of(words);
+	json_object *words =
+		words_new(r->compose, "--progress=plain", "up", mode, SAME_IMAGES, nullptr);
+	const bool *is_needed = find_needed(r, way, !with_needs);
 
+	if (!with_needs)
+		add_word(words, "--no-deps");
+	if (!recreates)
+		add_word(words, "--no-recreate");
 	EACH_PLANNED (s, &r->plan) {
-		if (!must_be_named(r, s, way))
+		if (!is_starting(r, s, way) && !is_needed[s - r->plan.list])
 			continue;
 		add_scale(r, words, s->name,
-			s->count + (way == WAY_BESIDE ? count_containers(r, &r->now, s->name, true)
-						      : 0));
+			s->count + (s->way == WAY_BESIDE
+						   ? count_containers(r, &r->now, s->name, true)
+						   : 0));
 		add_word(words, s->name);
 	}
-	return length_of(words) == n_before ||
-	       check(r, "compose up", child_run(r, STEAL(words), CHILD_QUIET));
+	return check(r, "compose up", child_run(r, words, CHILD_QUIET));
+}
+
+/* Before 2.29, a container that Compose makes with --no-deps counts as changed ever after, if it has dependencies. But without
+ * that option, Compose would recreate the old containers of a needed service, too. */
+static bool creates_with_needs(const struct rollout *r, enum way way)
+{
+	const bool *is_needed = find_needed(r, way, false);
+	bool needs_any = false;
+
+	EACH_PLANNED (s, &r->plan) {
+		if (!is_needed[s - r->plan.list])
+			continue;
+		if (way == WAY_STOP_FIRST && s->way == WAY_BESIDE &&
+			count_containers(r, &r->now, s->name, true))
+			return false;
+		needs_any = true;
+	}
+	return needs_any;
+}
+
+/* One command replaces and starts a database, so that it runs again even if this program is killed meanwhile. */
+bool engine_create(struct rollout *r, enum way way)
+{
+	const bool with_needs = creates_with_needs(r, way);
+
+	return (way == WAY_STOP_FIRST && !with_needs) ||
+	       run_up(r, way, "--no-start", with_needs, way == WAY_STOP_FIRST);
+}
+
+bool engine_start(struct rollout *r, enum way way)
+{
+	return run_up(
+		r, way, "--detach", false, way == WAY_STOP_FIRST && !creates_with_needs(r, way));
 }
 
 /* `docker compose config` writes each dollar sign twice. */

@@ -5,18 +5,18 @@
 
 /* Checks that `docker` talks to the engine that vipd reads. */
 bool engine_check(struct rollout *r);
-/* Sets r->config and r->project. */
+/* Sets r->config and r->project. The configuration has all services of the active profiles, and the named ones. */
 bool engine_read_config(struct rollout *r);
-/* Sets r->images. With `fetches`, it first pulls and builds what `docker compose up` would. */
-bool engine_get_images(struct rollout *r, bool fetches);
-/* Replaces *to by the containers of the configuration's services. */
-bool engine_list(struct rollout *r, struct containers *to);
+
+/* Replaces *to by the containers of the chosen services, or with `of_others` by the project's other ones. */
+bool engine_list(struct rollout *r, struct containers *to, bool of_others);
 /* Asks Compose for the fates of r->before. */
 bool engine_dry_run(struct rollout *r);
 
-/* Runs `docker compose up` for the services with this way that are starting. It leaves alone the old containers of
- * services that start beside them. Without `starts`, it only makes the new ones. */
-bool engine_up(struct rollout *r, enum way way, bool starts);
+/* These two are for the services of the present wave that go this way. The first makes their new containers, and removes the
+ * old ones that stop first. It may leave that to the second, which starts them. */
+bool engine_create(struct rollout *r, enum way way);
+bool engine_start(struct rollout *r, enum way way);
 /* Runs the hooks `pre_stop` of the chosen containers, and stops them: callers before the services that they call. */
 bool engine_stop(struct rollout *r, container_filter filter);
 /* Stops and removes them. */

@@ -13,6 +13,9 @@ constexpr useconds_t LOOK_EVERY_US = 100'000;
 /* A wait that lasts this long says what it is for. */
 constexpr nsec_t EXPLAIN_AFTER = 5 * NSEC_PER_SEC;
 
+/* A job with a restart policy may only be waiting for its database. Docker's pauses before so many restarts last a minute. */
+constexpr int JOB_RESTARTS_MAX = 9;
+
 /* The order is from best to worst. */
 enum fitness : uint8_t {
 	FIT,
@@ -31,7 +34,7 @@ bool observe_once(struct rollout *r)
 {
 	for (const nsec_t end = now_ns() + VIPD_PATIENCE;; usleep(LOOK_EVERY_US)) {
 		traffic_renew_holds(r);
-		if (!rollout_goes_on(r) || !engine_list(r, &r->now))
+		if (!rollout_goes_on(r) || !engine_list(r, &r->now, false))
 			return false;
 		traffic_describe(r, &r->now);
 		if (r->now.has_offers)
@@ -62,15 +65,23 @@ static bool has_restarted(const struct rollout *r, const struct container *c)
 	return c->n_restarts > (goes_on ? before->n_restarts : 0);
 }
 
+/* Returns whether it may be a service that runs once at each `up`, although nothing waits for it. */
+static bool runs_once(const struct service_plan *s, const struct container *c)
+{
+	return !s->was_running && !must_be_offered(s, c) && !get(s->spec, "ports") &&
+	       !get(s->spec, "healthcheck");
+}
+
 static struct finding ask_docker(
 	const struct rollout *r, const struct service_plan *s, const struct container *c)
 {
 	const bool has_ended = c->state == CONTAINER_ENDED;
-	/* Such a service runs once at each `up`, although nothing waits for it. */
-	const bool may_end = s->is_job || (!s->was_running && !must_be_offered(s, c));
 
-	if (has_ended && !c->status && may_end)
+	if (has_ended && !c->status && (s->is_job || runs_once(s, c)))
 		return (struct finding){};
+	if (s->is_job && c->n_restarts > JOB_RESTARTS_MAX)
+		return FINDING(FAILED, r, c, "has restarted %d times", c->n_restarts);
+
 	if (s->is_job && !has_ended)
 		return FINDING(BUSY, r, c, "has not ended yet");
 	if (has_ended || c->state == CONTAINER_RESTARTING)
@@ -170,7 +181,7 @@ static void pause_after(nsec_t began)
 bool observe(struct rollout *r, struct observation how)
 {
 	const nsec_t began = now_ns();
-	nsec_t fit_since = 0, unfit_since = 0;
+	nsec_t fit_since = 0, unfit_for = 0, last_unfit = 0;
 	bool has_explained = false;
 
 	for (nsec_t now = began;; pause_after(now), now = now_ns()) {
@@ -180,8 +191,11 @@ bool observe(struct rollout *r, struct observation how)
 			return false;
 		f = examine(r, how.asks_vipd_about_kept);
 		fit_since = f.fitness == FIT ? fit_since ?: now : 0;
-		unfit_since = f.fitness == UNFIT ? unfit_since ?: now_ns() : 0;
-		if (f.fitness == FAILED || (unfit_since && now >= unfit_since + how.patience))
+		unfit_for += last_unfit && now > last_unfit ? now - last_unfit : 0;
+		last_unfit = f.fitness == UNFIT ? MAX(now, now_ns() - NSEC_PER_SEC) : 0;
+		if (f.fitness == UNFIT)
+			how.steady = OBSERVE_STEADY;
+		if (f.fitness == FAILED || (f.fitness == UNFIT && unfit_for >= how.patience))
 			return fail_for(r, f, how.patience);
 		if (fit_since && now >= fit_since + how.steady && now >= began + how.at_least)
 			return true;
@@ -196,7 +210,8 @@ static bool is_earlier_job(const struct rollout *r, const struct container *c)
 {
 	const struct service_plan *s = service_of(r, c);
 
-	return s->is_job && progress_of(r, s)->stage == STAGE_STARTING && container_runs(c);
+	return s->is_job && progress_of(r, s)->stage != STAGE_BEGUN && container_runs(c) &&
+	       !c->n_restarts;
 }
 
 bool observe_earlier_jobs(struct rollout *r)

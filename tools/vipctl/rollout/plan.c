@@ -81,7 +81,8 @@ static void add_in_order(struct planner *p, const char *name, size_t depth)
 
 /* ---- which containers go ---- */
 
-/* The largest release keeps a count from --scale, and does not double after a run that was killed. */
+/* The largest release keeps a count from --scale, and does not double after a run that was killed. It can if
+ * that run was only restarting the service, for `depends_on` with `restart: true`, since old and new are one release then. */
 static size_t find_count(const struct planner *p, const struct service_plan *s)
 {
 	json_object *stated = get(s->spec, "scale") ?: get(get(s->spec, "deploy"), "replicas");
@@ -198,6 +199,22 @@ static bool shares_namespace(const struct planner *p, const struct service_plan 
 	       str_starts_with(mode, "service:");
 }
 
+/* Such a link names a container, and a new one has another name. */
+static bool has_alias_link(const struct planner *p, const struct service_plan *s)
+{
+	const char *start = arena_printf(p->arena, "%s:", s->name);
+
+	EACH_PLANNED (other, &p->plan)
+		FOR_ITEMS (link, get(other->spec, "links")) {
+			const char *text = str_or(json_object_get_string(link), "");
+
+			if (str_starts_with(text, start) &&
+				strcmp(text + strlen(start), s->name) != 0)
+				return true;
+		}
+	return false;
+}
+
 struct writes {
 	bool anywhere, to_declared, to_anonymous;
 };
@@ -249,6 +266,7 @@ static const char *why_stop_first(const struct planner *p, const struct service_
 		{has_fixed_port(s->spec), "it has a fixed port"},
 		{has_fixed_address(s->spec), "it has a fixed address"},
 		{shares_namespace(p, s), "it shares a namespace, or has volumes_from"},
+		{has_alias_link(p, s), "another service has a link to it with an alias"},
 		{w.to_declared, "its image declares a volume, as databases do"},
 		{w.to_anonymous, "a second container would not get its anonymous volume"},
 		{w.anywhere && !may_overlap,
@@ -310,26 +328,55 @@ static void number_waves(struct plan *plan)
 	}
 }
 
-struct plan plan_rollout(
-	json_object *config, json_object *images, struct containers *all, struct arena *arena)
+/* ---- the two steps ---- */
+
+static void choose(const struct plan *plan, struct service_plan *s)
+{
+	if (s->is_chosen)
+		return;
+	s->is_chosen = true;
+	EACH_PLANNED (other, plan)
+		if (plan_condition(s, other) || plan_borrows(other, s))
+			choose(plan, other);
+}
+
+static bool has_word(json_object *words, const char *wanted)
+{
+	FOR_ITEMS (word, words)
+		if (str_equal(json_object_get_string(word), wanted))
+			return true;
+	return false;
+}
+
+struct plan plan_begin(json_object *config, json_object *named, struct arena *arena)
 {
 	json_object *services = get(config, "services");
-	struct planner p = {config, images, all, arena};
+	const size_t n = (size_t)json_object_object_length(services);
+	struct planner p = {config, .plan.list = arena_array(arena, n + 1, sizeof(*p.plan.list))};
 	struct json_object_iter i;
-	size_t n;
 
-	if (!json_object_is_type(services, json_type_object))
-		return p.plan;
-	n = (size_t)json_object_object_length(services);
-	p.plan.list = arena_array(arena, n, sizeof(*p.plan.list));
 	json_object_object_foreachC (services, i)
 		add_in_order(&p, i.key, n);
 	EACH_PLANNED (s, &p.plan) {
-		bool has_changed;
-
 		EACH_PLANNED (other, &p.plan)
 			s->is_job |= str_equal(
 				plan_condition(other, s), "service_completed_successfully");
+		if (!length_of(named) || has_word(named, s->name))
+			choose(&p.plan, s);
+	}
+	return p.plan;
+}
+
+void plan_decide(struct plan *plan, json_object *config, json_object *images,
+	struct containers *all, struct arena *arena)
+{
+	struct planner p = {config, images, all, arena, *plan};
+
+	EACH_PLANNED (s, plan) {
+		bool has_changed;
+
+		if (!s->is_chosen)
+			continue;
 		s->count = find_count(&p, s);
 		has_changed = find_old(&p, s);
 		describe_past(&p, s);
@@ -337,9 +384,8 @@ struct plan plan_rollout(
 			change(&p, s);
 	}
 	repeat_jobs(&p);
-	EACH_PLANNED (s, &p.plan)
+	EACH_PLANNED (s, plan)
 		if (s->way == WAY_BESIDE)
-			mark_early(&p.plan, s);
-	number_waves(&p.plan);
-	return p.plan;
+			mark_early(plan, s);
+	number_waves(plan);
 }

@@ -20,7 +20,9 @@ struct service_plan {
 	json_object *spec; /* Its part of the project's configuration. */
 	size_t count;      /* The number of containers that it is to have. */
 	size_t n_old;
+	bool is_chosen; /* The run is about it. Otherwise it stays as it is, and nobody looks at it. */
 	enum way way;
+
 	const char *reason; /* Why it stops first. */
 	bool is_job;        /* Another service waits until it has ended with 0. */
 	bool is_early;      /* It changes before the verdict. */
@@ -46,10 +48,14 @@ struct plan {
 	for (struct service_plan *s = (plan)->list; s && s < (plan)->list + (plan)->n; s++)
 /* NOLINTEND(bugprone-macro-parentheses) */
 
-/* `config` is the output of `docker compose config`, and `images` has Docker's details of each image by its name. Both must
- * outlive the result, which is in the arena. This sets `is_old` in the containers, which must have their fates. */
-struct plan plan_rollout(
-	json_object *config, json_object *images, struct containers *all, struct arena *arena);
+/* Returns the services in their order, all with WAY_KEEP. `config` is the output of `docker compose config`, and must outlive
+ * the result, which is in the arena. If the array `named` has services, only these are chosen, with those that they need and
+ * those that borrow from them. */
+struct plan plan_begin(json_object *config, json_object *named, struct arena *arena);
+/* Decides about the chosen services, and sets `is_old` in the containers, which must have their fates. `images` has Docker's
+ * details of each image by its name. */
+void plan_decide(struct plan *plan, json_object *config, json_object *images,
+	struct containers *all, struct arena *arena);
 
 /* Returns NULL if the plan has no such service. */
 struct service_plan *plan_find(const struct plan *p, const char *name);

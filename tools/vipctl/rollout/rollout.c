@@ -47,14 +47,16 @@ static void on_signal(int number)
 	is_interrupted = number != SIGPIPE || is_interrupted;
 }
 
-/* A reader that has gone, as with a lost ssh connection, must not end the command between two steps. */
+/* A reader that has gone, as with a lost ssh connection, must not end the command between two steps. Under nohup, SIGHUP
+ * stays ignored. */
 void rollout_catch_signals(void)
 {
 	static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE};
-	struct sigaction old;
+	struct sigaction hangup;
 
+	sigaction(SIGHUP, nullptr, &hangup);
 	for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
-		if (sigaction(numbers[i], nullptr, &old) == 0 && old.sa_handler != SIG_IGN)
+		if (numbers[i] != SIGHUP || hangup.sa_handler != SIG_IGN)
 			sigaction(
 				numbers[i], &(struct sigaction){.sa_handler = on_signal}, nullptr);
 }

@@ -4,8 +4,8 @@
  * `vipctl rollout` brings this host to what a Compose file says, and lets the old containers go only when the new ones work.
  * It keeps no state: Docker has the containers, and vipd the holds and drains, which end by themselves.
  *
- * containers.h and plan.h are pure. engine.h talks to Docker and Compose, and traffic.h to vipd. observe.h waits for
- * containers, and deploy.h has the order of the steps. A function that returns false has called rollout_fail().
+ * containers.h, plan.h and refusals.h are pure. engine.h and images.h talk to Docker and Compose, and traffic.h to vipd.
+ * observe.h waits for containers, and deploy.h has the order of the steps. A function that returns false has called rollout_fail().
  */
 #include "tools/vipctl/rollout/plan.h"
 #include "tools/vipctl/vipctl.h"
@@ -19,6 +19,7 @@ enum stage : uint8_t {
 struct progress {
 	enum stage stage;
 	bool is_awaited; /* observe() waits until its containers are ready. */
+	bool stays; /* The rollout has gone back, but has left this service its new containers. */
 };
 
 struct rollout {
