@@ -279,7 +279,7 @@ def test_an_image_that_one_service_builds_and_another_runs(shop):
 
 
 def write_with_migration(shop, release, script, **more):
-        database = f"trap 'echo stop >>/flags/log; exit' TERM; busybox sleep 9999 & wait # {release}"
+    database = f"trap 'echo stop >>/flags/log; exit' TERM; busybox sleep 9999 & wait # {release}"
     shop.write({"db": {"image": "hello", "command": sh(database), "volumes": ["./flags:/flags"]},
                 "migrate": {"image": "hello", "command": sh(script), "volumes": ["./flags:/flags"],
                             "depends_on": ["db"], **more},
