@@ -122,7 +122,8 @@ problems.extend(f"problem {id}: doctor has no check {check}" for id, check, *_ i
 # What the guide says to alert on is there.
 
 sources = "".join(p.read_text() for p in (root / "agent" / "inspect").rglob("*.c"))
-metrics = {(p.name, m) for p in documents for m in re.findall(r"\bvipd_[a-z_]*[a-z]\b", p.read_text())}
+metrics = {(p.name, m) for p in [*documents, PAGES["vipd-migrate.8"]]
+           for m in re.findall(r"\bvipd_[a-z_]*[a-z]\b", p.read_text())}
 assert metrics, "docs/ does not look as this test expects"
 problems.extend(f"{page}: no metric {m}" for page, m in sorted(metrics) if f'"{m}"' not in sources)
 
