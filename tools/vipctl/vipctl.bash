@@ -44,7 +44,7 @@ _vipctl() {
 	done
 	COMPREPLY=()
 	case $cur in
-	--socket=* | --state=* | --token-file=*)
+	--socket=* | --state=* | --token-file=* | --file=* | --env-file=*)
 		compopt -o filenames 2>/dev/null
 		COMPREPLY=($(compgen -f -- "${cur#*=}"))
 		return
