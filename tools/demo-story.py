@@ -225,8 +225,8 @@ class Story:
 
     def tell_docker(self):
         story = DockerStory(self, self.programs)
-        return self.tell({"masters": None, "ipv6": "no"}, [story.start, story.label], [story.replace],
-                         "  on node3 vipctl vip web")
+        return self.tell({"masters": None, "ipv6": "no"}, [story.start, story.label],
+                         [story.replace, story.roll_out], "  on node3 vipctl vip web")
 
     def tell_nomad(self):
         story = NomadStory(self, self.programs)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The chapters of `tools/demo docker` and `tools/demo nomad`. tools/demo-story.py plays them."""
 import contextlib
+import textwrap
 import time
 from typing import Any
 
@@ -13,6 +14,14 @@ BRIDGE = "172.17.0.1"
 LOAD = {"connections": 0, "timeout": 10}
 # Of a container without a VIP. If its client loses as much, the machine is overloaded.
 DIRECT_PORT = 8080
+COMPOSE_FILE = """name: shop
+services:
+  web:
+    image: hello
+    command: helloworld -listen :8080 -host shop -say-string {release} -linger 1000
+    ports: ["{host}::8080"]
+    labels: [vipd.vip=shop:8080]
+"""
 
 
 def bearable_rate(start_seconds: float) -> int:
@@ -95,7 +104,7 @@ class DockerStory(ProgramStory):
         client, target = self.story.cluster.nodes[2], f"{self.one.node.address}:{DIRECT_PORT}"
         began = time.monotonic()
         self.one.serve("direct", "-p", f"{DIRECT_PORT}:80")
-        rate = bearable_rate(time.monotonic() - began)
+        rate = self.rate = bearable_rate(time.monotonic() - began)
         wait_until(lambda: not client.run([VIPLOAD, "--ask=1", target], check=False).returncode,
                    "the container without a VIP answers", PATIENCE, 0.5)
         load, direct = client.load(self.vip, new=rate, **LOAD), client.load(target, new=max(1, rate // 6), **LOAD)
@@ -110,6 +119,34 @@ class DockerStory(ProgramStory):
         self.story.print(f"  For comparison: of {report['connections']['opened']} direct connections to a container "
                          f"that stays, {report['failures']['total'] or 'none'} failed.")
         self.story.show(self.two.node, "vipctl", "why", "web-3")
+
+    def release(self, name: str) -> None:
+        (self.one.dir / "compose.yaml").write_text(COMPOSE_FILE.format(host=self.one.node.address, release=name))
+
+    def wait_answers(self, vip: str, release: str) -> None:
+        client = self.story.cluster.nodes[2]
+        wait_until(lambda: {says(a)["says"] for a in client.ask(vip, 4, timeout=10)} == {release},
+                   f"only {release} answers", PATIENCE, 0.5)
+        self.story.claim(True, f"{client.name} asks 4 times, and only {release} answers")
+
+    def roll_out(self) -> None:
+        self.story.chapter("A project of Compose gets a new release, under load")
+        docker, client = self.one, self.story.cluster.nodes[2]
+        docker.add_compose()
+        self.release("v1")
+        self.story.print(textwrap.indent((docker.dir / "compose.yaml").read_text(), " " * 6).rstrip())
+        self.story.print(f"  {docker.node.name}# docker compose up -d")
+        docker.run("env", "-C", docker.dir, "docker", "compose", "up", "-d")
+        [vip] = wait_until(lambda: [v.split()[1] for v, weights in client.services().items()
+                                    if v.endswith(":8080") and any(weights.values())], "shop has a backend", PATIENCE)
+        self.wait_answers(vip, "v1")
+        load = client.load(vip, new=self.rate, **LOAD)
+        self.release("v2")
+        self.story.print(f"  {docker.node.name}# sed -i s/v1/v2/ compose.yaml; vipctl rollout")
+        said = docker.run("env", "-C", docker.dir, "vipctl", "rollout")
+        self.story.print(textwrap.indent(said, " " * 6).rstrip())
+        self.claim_no_failure(load)
+        self.wait_answers(vip, "v2")
         self.story.tell_end()
 
 

@@ -466,7 +466,7 @@ def test_what_the_kernel_does_with_commands():
 @pytest.mark.stock
 @pytest.mark.docker
 def test_containers_of_docker_on_two_hosts():
-    """By name, with Docker's rules in place; and one is replaced under load. The demo checks each of its claims."""
-    if not os.environ.get("VIPD_DOCKER"):
-        pytest.skip("tests/lib/get_program could not fetch Docker")
+    """By name, with Docker's rules in place; two are replaced under load, one by a rollout. The demo checks that."""
+    if not (os.environ.get("VIPD_DOCKER") and os.environ.get("VIPD_COMPOSE")):
+        pytest.skip("tests/lib/get_program could not fetch Docker or Compose")
     subprocess.run([sys.executable, REPO / "tools" / "demo-story.py", "--docker"], check=True)

@@ -20,7 +20,7 @@ import subprocess
 import tarfile
 import uuid
 
-from cluster import HELLOWORLD, Failure, Process, UnixConnection, wait_until
+from cluster import HELLOWORLD, VIPCTL, Failure, Process, UnixConnection, wait_until
 from port import connect_in
 
 # A start takes seconds, but many more in an emulator or on a busy machine.
@@ -352,6 +352,16 @@ class Docker(Program):
 
     def docker(self, *words):
         return self.run(self.root / "usr" / "bin" / "docker", "-H", f"unix://{self.socket}", *words).strip()
+
+    def add_compose(self):
+        """Lets commands in its namespaces use `docker compose`, and the node's `vipctl`."""
+        plugin = self.dir / ".docker" / "cli-plugins" / "docker-compose"
+        plugin.parent.mkdir(parents=True)
+        plugin.symlink_to(where("compose"))
+        vipctl = self.dir / "bin" / "vipctl"
+        vipctl.write_text(f'#!/bin/sh\nexec {VIPCTL} --socket={self.node.socket} "$@"\n')
+        vipctl.chmod(0o755)
+        self.env["DOCKER_HOST"] = f"unix://{self.socket}"
 
     def serve(self, name, *options, linger=1000):
         """Starts helloworld at port 80 of a new container. Returns its id."""
