@@ -72,11 +72,15 @@ def test_who_may_use_a_name_beside_a_project(overlay):
         serve(docker, "prod", number=2)
         serve(docker, "canary", "vipd.vip=db:80", "vipd.project=prod")
         docker.serve("plain", "-p", "80", "-l", "vipd.vip=db:80")
+        docker.serve("built", "-p", "80", "-l", "vipd.vip=db:80", "-l", "com.docker.compose.project=image",
+                     "-l", "com.docker.compose.version=2")
+        serve(docker, "sorry", "vipd.vip=db:80", "vipd.backup=yes")
         serve(docker, "metrics", "vipd.vip=db:9000:80")
         for project in "blue", "green":
             serve(docker, project, "traefik.http.routers.shop.rule=Host(`shop.example.com`)")
         serve(docker, "my_shop", "vipd.vip=db.my_shop:80")
-        wait_used(node, "db:80", 4)
+        wait_used(node, "db:80", 5)
+        assert len(backends(node, "db:80")) == 6
         wait_used(node, "db:9000", 1)
         wait_used(node, "db.my-shop:80", 1)
         wait_until(lambda: resolve(node, "db.my_shop.vip.internal"), "the name resolves as it was written")
@@ -84,7 +88,7 @@ def test_who_may_use_a_name_beside_a_project(overlay):
         assert [len(v["backends"]) for v in node.ask("/v1/table") if ".routes." in v["vip"]] == [2]
         assert not {"project-refused", "project-shared", "left-out"} & set(problems(node))
 
-        docker.docker("rm", "-f", "prod-1", "prod-2", "plain")
+        docker.docker("rm", "-f", "prod-1", "prod-2", "plain", "built")
         serve(docker, "prod", number=3)  # the canary counts as a part of it
         wait_until(lambda: sorted(who_answers(node, "db:80")) == ["canary-1", "prod-3"], "production is recreated")
         docker.docker("rm", "-f", "prod-3", "canary-1")
@@ -117,6 +121,8 @@ def test_projects_that_share_a_name_at_the_upgrade_go_on(overlay):
         services.start(client, program=LAST_VIPD)
         serve(docker, "blue")
         serve(docker, "green")
+        serve(docker, "stopped")
+        docker.docker("stop", "stopped-1")
         wait_used(client, "db:80", 2)
         for _ in "upgrade", "restart":
             host.stop()
@@ -126,3 +132,15 @@ def test_projects_that_share_a_name_at_the_upgrade_go_on(overlay):
         serve(docker, "staging")
         wait_why(client, "db", "project staging is refused")
         assert len(used(client, "db:80")) == 2
+        docker.docker("start", "stopped-1")
+        wait_used(client, "db:80", 3)
+
+
+@pytest.mark.long
+@pytest.mark.overlay(nodes=2)
+def test_a_node_that_meets_nobody_offers_its_containers(overlay):
+    node = overlay.nodes[0]
+    with running(Docker, node) as docker:
+        serve(docker, "prod")
+        Services(overlay).start(node, **docker.options())
+        wait_used(node, "db:80", 1)

@@ -13,7 +13,7 @@
 
 #define DB(id, result, more)                                                               \
 	"tagged tcp 31000 db:80 " id " 0 " result "\nby docker container " id " (started " \
-									      "1)\n" more
+	"1)\n" more
 #define NEW(id, project) DB(id, "new", "project " project "\nadmission undecided\n")
 
 static void each(const void *document, const char *claim,
@@ -59,6 +59,7 @@ static void test_who_refuses_a_new_container(void **state)
 		{DB("b", "ok", "project canary staging\n"), ""},
 		{DB("b", "ok", "project prod\n") DB("c", "ok", "project staging\n"), ""},
 		{DB("b", "ok", ""), ""},
+		{DB("b", "ok", "with backup=yes\nproject sorry\n"), ""},
 		{DB("b", "stop", "project prod\n"), ""},
 		{DB("b", "wrong", "project prod\nadmission refused\n"), ""},
 		{NEW("b", "prod"), ""},
@@ -90,22 +91,21 @@ static void test_the_older_of_two_new_ones_wins_for_good(void **state)
 	fputs("boot\n", f);
 	projects_to_state(&p, f);
 	fclose(f);
-	projects_from_state(&loaded, text, &(struct offered_list){});
+	projects_from_state(&loaded, text, 1);
 	decide(&loaded, NEW("b", "staging"), "");
 	assert_string_equal(ruling_of(&loaded, "a"), "");
 	assert_string_equal(ruling_of(&loaded, "b"), "prod");
 	assert_string_equal(ruling_of(&loaded, "c"), "");
 }
 
-static void test_containers_of_an_older_state_file_are_offered(void **state)
+static void test_the_time_of_the_upgrade_is_kept(void **state)
 {
 	CLEANUP(projects_done) struct projects p = {};
-	CLEANUP(offered_done) struct offered_list stored;
 
-	offered_from_state(&stored, DB("a", "ok", "") NEW("b", "staging") "image app\n");
-	projects_from_state(&p, "", &stored);
-	assert_string_equal(ruling_of(&p, "a"), "");
-	assert_string_equal(ruling_of(&p, "b"), "?");
+	projects_from_state(&p, "boot 1\n", 5);
+	assert_int_equal(p.since, 5);
+	projects_from_state(&p, "boot 1\nprojects 0\n", 7);
+	assert_int_equal(p.since, 0);
 }
 
 static void test_many_releases_push_out_no_refusal_and_no_running_container(void **state)
@@ -164,7 +164,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_who_refuses_a_new_container),
 		cmocka_unit_test(test_the_older_of_two_new_ones_wins_for_good),
-		cmocka_unit_test(test_containers_of_an_older_state_file_are_offered),
+		cmocka_unit_test(test_the_time_of_the_upgrade_is_kept),
 		cmocka_unit_test(test_many_releases_push_out_no_refusal_and_no_running_container),
 		cmocka_unit_test(test_a_full_document_loses_images_before_projects),
 		cmocka_unit_test(test_a_hold_ends_also_if_the_clock_goes_back),

@@ -258,7 +258,8 @@ static void look_at_projects(struct standing *s)
 		const struct vip_backend *b = &s->vip->backends[i];
 		const struct service_origin *of = &notes_or_none(b->notes)->origin;
 
-		if (of->project && !of->shares && b->weight_reason != WEIGHT_KILLING &&
+		if (of->project && !of->shares && !options_or_none(b->options)->backup &&
+			b->weight_reason != WEIGHT_KILLING &&
 			!(s->backends[i].faults & REASONS_HOST) &&
 			!str_equal(of->project, s->projects[0]) && !is_of_traefik(s->vip, b))
 			s->projects[s->projects[0] != NULL] = of->project;

@@ -308,7 +308,7 @@ static void take_tags(struct request *q)
 
 static bool needs_ruling(const struct request *q)
 {
-	return q->r->projects && q->project && !q->joins;
+	return q->r->projects && q->project && !q->joins && q->i->created >= q->r->projects->since;
 }
 
 /* Returns whether the container may ask for a name, which people know as `shown`. A refusal takes the room of the service
@@ -323,9 +323,10 @@ static bool may_ask(struct request *q, const char *name, const char *shown)
 	o = describe_mistake(q, shown,
 		arena_printf(q->r->arena, "project %s is refused, because project %s had this name",
 			q->project, rival),
-		"put ${COMPOSE_PROJECT_NAME} into the name, or add the label vipd.project to share "
-		"it. "
-		"If the other project has gone, recreate the container");
+		"put ${COMPOSE_PROJECT_NAME} into the name; or to share it, use one project name "
+		"or the "
+		"label vipd.project. If the other project has gone, run docker compose up -d "
+		"--force-recreate");
 	o.admission = ADMISSION_REFUSED;
 	add(q->r, &o);
 	return false;
@@ -450,7 +451,7 @@ static void offer(
 }
 
 /* Implements the setting `offer_all`: offers a VIP SERVICE:PORT for each reachable port that has the same number in all
- * instances of the service. */
+ * instances of the service. These names have the project in them, so none is refused, even "my_shop" beside "my-shop". */
 static void offer_fixed_ports(struct request *q)
 {
 	const struct instance_port *ports = q->i->ports;

@@ -126,7 +126,7 @@ static void load(struct own_services *o, const char *path)
 		if (!service->owner)
 			(void)offered_add_copy(&o->files, &in->wanted);
 	}
-	projects_from_state(&o->projects, o->saved, &o->all);
+	projects_from_state(&o->projects, o->saved, wall_us());
 	withheld_from_state(&o->withheld, o->saved, wall_us());
 	losses_from_state(&o->losses, o->saved);
 	(void)losses_follow(&o->losses, &o->instances, 0);

@@ -152,7 +152,8 @@ static bool look(void *search, const struct offered_list *l)
 			continue;
 		s->has_kin = str_equal(o->project, s->newcomer->project) ||
 			     str_equal(o->joins, s->newcomer->project);
-		s->rival = s->rival ?: arena_strdup(s->arena, o->project);
+		if (!s->rival && o->options.backup == s->newcomer->options.backup)
+			s->rival = arena_strdup(s->arena, o->project);
 	}
 	return !s->has_kin;
 }
@@ -193,16 +194,18 @@ bool projects_decide(
 
 void projects_to_state(const struct projects *p, FILE *f)
 {
+	fprintf(f, "projects %" PRIu64 "\n", p->since);
 	for (size_t i = 0; i < p->n; i++)
 		fprintf(f, "ruling %s %016" PRIx64 " %s\n", p->list[i].id, p->list[i].name,
 			str_or(p->list[i].rival, "-"));
 }
 
-void projects_from_state(struct projects *p, const char *text, const struct offered_list *stored)
+void projects_from_state(struct projects *p, const char *text, uint64_t now)
 {
-	struct arena *arena = arena_new();
+	const char *since = strstr(text, "\nprojects ");
 	char rival[SERVICE_NAME_MAX + 1];
 
+	p->since = since ? strtoull(since + strlen("\nprojects "), nullptr, 10) : now;
 	for (const char *line = text; (line = strstr(line, "\nruling ")); line++) {
 		struct project_ruling r = {};
 
@@ -211,15 +214,4 @@ void projects_from_state(struct projects *p, const char *text, const struct offe
 		r.rival = strcmp(rival, "-") == 0 ? nullptr : xstrdup(rival);
 		*ARRAY_ADD(p->list, p->n) = r;
 	}
-	/* Up to 0.11.0 the file had no images and no rulings, and each container in it was offered. */
-	for (size_t i = 0; i < stored->n; i++) {
-		const struct offered *o = &stored->list[i];
-
-		if (offered_is_from(o, "docker") && !o->image && o->state != OFFERED_MISTAKEN)
-			EACH_NAME (name, o, arena)
-				if (projects_find(p, o->origin, name, nullptr) ==
-					ADMISSION_UNDECIDED)
-					remember(p, o->origin, name, nullptr);
-	}
-	arena_free(arena);
 }

@@ -8,13 +8,18 @@
  * it over restarts and reboots. So no backend is ever taken out for this, and a refused one never moves in.
  *
  * A name is a VIP with its port and protocol, or a host name of vipd.host. Projects at different ports get none of each
- * other's clients. Two projects that start within the time that a document needs to spread are both offered; the
- * problem "project-shared" then tells of it. Nodes with 0.11.0 tell no projects, so staging can get in beside their containers.
+ * other's clients. Backups count only against backups, since one may be another project's page for outages.
+ *
+ * Two projects that start within the time that a document needs to spread are both offered, and the problem
+ * "project-shared" tells of it. Staging also gets in beside containers on 0.11.0, which tells no projects, and on a node
+ * that has met no other one yet.
  */
 #include "agent/sources/services/service.h"
 
 /* Initialize it with zeros. */
 struct projects {
+	/* When this node was upgraded to the rule, in microseconds since 1970; or 0. Older containers are all offered. */
+	uint64_t since;
 	size_t n;
 	struct project_ruling *list; /* The oldest come first. */
 };
@@ -41,7 +46,8 @@ struct project_others {
 bool projects_decide(struct projects *p, const struct offered_list *reading,
 	const struct project_others *others);
 
-/* Writes lines "ruling ID NAME RIVAL". NAME is a hash, and RIVAL is "-" for a container that is offered. */
+/* Writes a line "projects SINCE", and lines "ruling ID NAME RIVAL". NAME is a hash, and RIVAL is "-" for a container that is
+ * offered. */
 void projects_to_state(const struct projects *p, FILE *f);
-/* Takes these lines from a text, and skips all others. `stored` has the services of the same text. */
-void projects_from_state(struct projects *p, const char *text, const struct offered_list *stored);
+/* Takes these lines from a text, and skips all others. A text of 0.11.0 has none, so `since` becomes `now`. */
+void projects_from_state(struct projects *p, const char *text, uint64_t now);

@@ -32,7 +32,7 @@
 #define WAIT_FOR_DOCUMENTS NSEC_PER_SEC
 /* A node that has only masters to join through is alone if it has met nobody by then. */
 #define WAIT_FOR_MASTERS (2 * NSEC_PER_SEC)
-/* A node that meets nobody for this long decides about new containers by its memory. */
+/* A node that meets nobody for this long decides about new containers by what it knows. */
 #define WAIT_TO_DECIDE (5 * NSEC_PER_SEC)
 /* When all hosts boot, some take so much longer. */
 #define WAIT_FOR_LATE (60 * NSEC_PER_SEC)
@@ -359,9 +359,7 @@ void services_set_tagged(struct services *s, const struct offered_list *const *l
 
 bool services_decide_projects(struct services *s, const struct offered_list *reading)
 {
-	const bool has_waited = s->of_others != KNOWLEDGE_NONE && now_ns() > s->opened + WAIT_TO_DECIDE;
-
-	return (s->of_others == KNOWLEDGE_COMPLETE || has_waited) &&
+	return (s->of_others == KNOWLEDGE_COMPLETE || now_ns() > s->opened + WAIT_TO_DECIDE) &&
 	       projects_decide(own_services_projects(s->own), reading,
 		       &(struct project_others){hosts_each_claiming, s->hosts});
 }

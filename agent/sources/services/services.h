@@ -37,7 +37,7 @@ void services_check_complete(struct services *s);
 
 /* Replaces this node's services that tags offer. */
 void services_set_tagged(struct services *s, const struct offered_list *const *lists, size_t n);
-/* As projects_decide(). It decides nothing while the services of the other nodes are not known. */
+/* As projects_decide(). After a start, it waits a few seconds for the services of the other nodes. */
 bool services_decide_projects(struct services *s, const struct offered_list *reading);
 const struct projects *services_projects(const struct services *s);
 /* Holds a container out for so many microseconds from the next reading on; 0 lets it go. */
