@@ -11,6 +11,8 @@
 #define GAP 2
 /* A column that is cut keeps this much at least, its "..." included. */
 #define CUT_MIN 10
+/* Columns that may be omitted are, before others are cut to less than this. */
+#define CUT_READABLE 24
 
 struct cell {
 	char *text;
@@ -118,6 +120,20 @@ static bool is_last(const struct columns *c, size_t i)
 	return true;
 }
 
+static void omit(const struct columns *c, int *widths, int room)
+{
+	int total = -GAP;
+
+	for (size_t k = 0; k < c->n_columns; k++)
+		if (widths[k] >= 0)
+			total += GAP + (c->may_cut[k] && widths[k] > CUT_READABLE ? CUT_READABLE : widths[k]);
+	for (size_t k = c->n_columns; total > room && k-- > 0;)
+		if ((c->may_omit & ~c->cut_first) >> k & 1 && widths[k] >= 0) {
+			total -= GAP + (widths[k] > CUT_READABLE ? CUT_READABLE : widths[k]);
+			widths[k] = -1;
+		}
+}
+
 /* Takes from the widest column that may be cut until all fit, or none can give more. A hidden one gets -1. */
 static void cut(const struct columns *c, int *widths, int room)
 {
@@ -171,8 +187,10 @@ void columns_print(struct columns *c, FILE *out, int indent)
 		abort();
 	for (size_t k = 0; k < c->n_columns; k++)
 		widths[k] = column_width(c, k);
-	if (room)
+	if (room) {
+		omit(c, widths, room - indent);
 		cut(c, widths, room - indent);
+	}
 	for (size_t i = 0; i < c->n_cells; i++) {
 		size_t k = i % c->n_columns;
 

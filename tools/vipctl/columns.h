@@ -21,7 +21,8 @@ void columns_may_cut(struct columns *c, size_t k);
 void columns_cut_first(struct columns *c, size_t k);
 /* It may be left out if cutting is not enough; the last such column first. */
 void columns_may_hide(struct columns *c, size_t k);
-/* It is left out if all its cells but the heading are empty. */
+/* It is left out if all its cells but the heading are empty. Unless it is cut first, it also gives way to the other columns
+ * of a narrow terminal. */
 void columns_may_omit(struct columns *c, size_t k);
 /* Adds the next cell, left to right, then the next row; copies the text. */
 __attribute__((format(printf, 2, 3))) void columns_add(struct columns *c, const char *format, ...);

@@ -573,10 +573,11 @@ static void add_backend(struct columns *c, json_object *b)
 
 static void add_detail(struct columns *c, json_object *b)
 {
+	const char *image = get_text(b, "image", ""), *slash = strrchr(image, '/');
 	char left[32];
 
 	columns_add(c, "%s", get_text(b, "project", ""));
-	columns_add(c, "%s", get_text(b, "image", ""));
+	columns_add(c, "%s", slash ? slash + 1 : image); /* Its registry would hide its tag. */
 	if (get_bool(b, "bypassed"))
 		columns_add(c, "keeps its open connections; new ones go straight to the container");
 	else if (get(b, "left"))

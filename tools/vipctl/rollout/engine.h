@@ -7,7 +7,6 @@
 bool engine_check(struct rollout *r);
 /* Sets r->config and r->project. The configuration has all services of the active profiles, and the named ones. */
 bool engine_read_config(struct rollout *r);
-
 /* Replaces *to by the containers of the chosen services, or with `of_others` by the project's other ones. */
 bool engine_list(struct rollout *r, struct containers *to, bool of_others);
 /* Asks Compose for the fates of r->before. */

@@ -22,7 +22,6 @@ struct service_plan {
 	size_t n_old;
 	bool is_chosen; /* The run is about it. Otherwise it stays as it is, and nobody looks at it. */
 	enum way way;
-
 	const char *reason; /* Why it stops first. */
 	bool is_job;        /* Another service waits until it has ended with 0. */
 	bool is_early;      /* It changes before the verdict. */
