@@ -67,6 +67,9 @@ benchmark('listeners', python, args: [files('bench_listeners.py'), watch_listene
 # Clients while instances come and go, with and without the overlay; eight minutes.
 benchmark('deploy', python, args: [files('bench_deploy.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
+# How long `vipctl rollout` takes, beside Compose alone, as root; five minutes.
+benchmark('rollout', python, args: [files('bench_rollout.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl, helloworld], timeout: 1800)
 # Clients of a backend that listens and fails, beside HAProxy; seven minutes. And what looking for such backends costs.
 benchmark('failing', python, args: [files('bench_failing.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
