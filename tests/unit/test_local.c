@@ -808,6 +808,20 @@ static void test_only_some_exit_statuses_are_a_crash(void **state)
 	}
 }
 
+static void test_an_old_list_brings_no_stopped_container_back(void **state)
+{
+	struct host h = host_new(1);
+
+	answer(&h, "/version", "{'ApiVersion': '1.41'}");
+	set_container(&h, "1.41", "'vipd.vip': 'web:80'", "monday");
+	answer(&h, "/v1.41/containers/c1/json", "{'State': {'Status': 'exited', 'ExitCode': 0}}");
+	for (int i = 0; i < 2; i++) {
+		assert_true(read_at(&h, &driver_docker, NULL, NOW));
+		LACKS(&h, "web:80");
+	}
+	host_done(&h);
+}
+
 static void send_event(struct host *h, const char *action, const char *attributes)
 {
 	answer(h, "event",
@@ -1874,6 +1888,7 @@ int main(void)
 		cmocka_unit_test(test_a_name_stays_with_its_owner),
 		cmocka_unit_test(test_files_win_unless_a_rule_lets_others_in),
 		cmocka_unit_test(test_only_some_exit_statuses_are_a_crash),
+		cmocka_unit_test(test_an_old_list_brings_no_stopped_container_back),
 		cmocka_unit_test(test_events_tell_a_crash_before_a_quick_restart),
 		cmocka_unit_test(test_a_missed_end_is_no_crash_before_docker_has_answered),
 		cmocka_unit_test(test_a_driver_learns_that_there_are_no_events_until_now),
