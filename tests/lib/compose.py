@@ -5,8 +5,8 @@ import subprocess
 import time
 
 import pytest
-from cluster import VIPCTL, Process, wait_until
-from programs import Unavailable, where
+from cluster import Process, wait_until
+from programs import Unavailable
 
 IDLE = "trap exit TERM; busybox sleep 9999 & wait"
 
@@ -22,19 +22,11 @@ def hello(release):
 
 def install(docker):
     """Gives Docker's host `docker compose` and `vipctl`. The scenario is skipped without Compose."""
-    plugin = docker.dir / ".docker" / "cli-plugins" / "docker-compose"
-    if plugin.exists():
-        return
     try:
-        program = where("compose")
+        if "DOCKER_HOST" not in docker.env:
+            docker.add_compose()
     except Unavailable as e:
         pytest.skip(str(e))
-    plugin.parent.mkdir(parents=True)
-    plugin.symlink_to(program)
-    vipctl = docker.dir / "bin" / "vipctl"
-    vipctl.write_text(f'#!/bin/sh\nexec {VIPCTL} --socket={docker.node.socket} "$@"\n')
-    vipctl.chmod(0o755)
-    docker.env["DOCKER_HOST"] = f"unix://{docker.socket}"
 
 
 class Project:

@@ -110,6 +110,7 @@ def test_a_broken_release_is_refused(shop, script, cause):
     done = shop.rollout("--json", status=1)
     answer = json.loads(done.stdout)
     assert answer["error"].startswith(cause) and answer["log"].endswith("no database") and not answer["ok"], answer
+    assert not answer["changed"]
     assert "  | no database\nThe old containers go on.\n" in done.stderr
     assert shop.containers() == before
     for vip in "api:8080", "web:8080":
@@ -250,7 +251,7 @@ def test_services_that_stop_first(shop):
 def test_a_second_run_does_not_call_a_broken_service_done(shop):
     check = {"test": ["CMD", "busybox", "false"], "interval": "200ms", "retries": 1}
     shop.write({"worker": {"image": "hello", "command": sh(IDLE), "healthcheck": check}})
-    assert "nothing is undone" in shop.rollout(status=1).stderr
+    assert "Nothing is undone" in shop.rollout(status=1).stderr
     assert "shop-worker-1 is unhealthy\nThis host has what the file says" in shop.rollout(status=1).stderr
 
 

@@ -153,7 +153,7 @@ static const char *describe_failure(const struct rollout *r, enum outcome outcom
 				*names ? ", " : " Not undone: ", s->name);
 	}
 	if (outcome == OUTCOME_FAILED_LATE && !has_verdict)
-		return "No service could start beside old containers, so nothing is undone.";
+		return "Nothing is undone: no service has started beside old containers.";
 	return arena_printf(r->arena, "%s%s%s", results[outcome], names, *names ? "." : "");
 }
 
@@ -173,7 +173,7 @@ static json_object *describe_service(const struct rollout *r, const struct servi
 	return o;
 }
 
-static int finish(const struct rollout *r, int status, bool is_planned)
+static int finish(const struct rollout *r, int status, bool is_changed)
 {
 	AUTO_JSON json_object *answer = json_object_new_object();
 	json_object *services = json_object_new_array();
@@ -183,7 +183,7 @@ static int finish(const struct rollout *r, int status, bool is_planned)
 			json_object_array_add(services, describe_service(r, s));
 	put_bool(answer, "ok", !status);
 	put_string(answer, "project", r->project);
-	put_bool(answer, "changed", r->plan.n_waves > 0 && is_planned);
+	put_bool(answer, "changed", is_changed);
 	json_object_object_add(answer, "services", services);
 	put_string(answer, "error", r->error);
 	put_string(answer, "log", r->log);
@@ -196,6 +196,14 @@ static int give_up(const struct rollout *r, int status)
 {
 	show_failure(r, "No container has changed.");
 	return finish(r, status, false);
+}
+
+static bool has_changed(const struct rollout *r, enum outcome outcome)
+{
+	EACH_PLANNED (s, &r->plan)
+		if (outcome == OUTCOME_WENT_BACK ? is_not_undone(r, s) : s->way != WAY_KEEP)
+			return true;
+	return false;
 }
 
 int run_rollout(const struct options *o, int argc, char **argv)
@@ -220,5 +228,5 @@ int run_rollout(const struct options *o, int argc, char **argv)
 		show_failure(&r, describe_failure(&r, outcome));
 	else if (!is_dry_run || !r.plan.n_waves)
 		rollout_say(&r, r.plan.n_waves ? "Done." : "Nothing has changed.");
-	return finish(&r, outcome ? STATUS_FAILED : 0, true);
+	return finish(&r, outcome ? STATUS_FAILED : 0, has_changed(&r, outcome));
 }

@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <stdarg.h>
 
+#include "agent/base/array.h"
 #include "agent/base/disarm.h"
 
 static volatile sig_atomic_t is_interrupted;
@@ -75,13 +76,22 @@ bool rollout_is_old(const struct rollout *r, const struct container *c)
 	       (s->way == WAY_BESIDE || progress_of(r, s)->stage != STAGE_BEGUN);
 }
 
+static int compare_names(const void *a, const void *b)
+{
+	return strverscmp(*(const char *const *)a, *(const char *const *)b);
+}
+
 const char *rollout_names(const struct rollout *r, container_filter filter)
 {
+	AUTO_FREE const char **list = nullptr;
 	const char *names = "";
+	size_t n = 0;
 
 	EACH_CONTAINER (c, &r->now)
 		if (filter(r, c))
-			names = arena_printf(
-				r->arena, "%s%s%s", names, *names ? ", " : "", c->name);
+			*ARRAY_ADD(list, n) = c->name;
+	n = array_sort_unique(list, n, sizeof(*list), compare_names);
+	for (size_t i = 0; i < n; i++)
+		names = arena_printf(r->arena, "%s%s%s", names, i ? ", " : "", list[i]);
 	return names;
 }
