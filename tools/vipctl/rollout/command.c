@@ -136,9 +136,7 @@ static const char *describe_failure(const struct rollout *r, enum outcome outcom
 {
 	static const char *const results[] = {
 		[OUTCOME_WENT_BACK] = "The old containers go on.",
-		[OUTCOME_STUCK] =
-			"Going back has failed, too. Run the rollout again, with the old file or a "
-			"repaired one.",
+		[OUTCOME_STUCK] = "Going back has failed, too. Run the rollout again.",
 		[OUTCOME_FAILED_LATE] = "That was after the verdict, so nothing is undone.",
 		[OUTCOME_NOT_WORKING] =
 			"This host has what the file says, but the last check has not passed.",

@@ -4,7 +4,6 @@
 #include <signal.h>
 #include <stdarg.h>
 
-#include "agent/base/array.h"
 #include "agent/base/disarm.h"
 
 static volatile sig_atomic_t is_interrupted;
@@ -83,14 +82,14 @@ static int compare_names(const void *a, const void *b)
 
 const char *rollout_names(const struct rollout *r, container_filter filter)
 {
-	AUTO_FREE const char **list = nullptr;
+	AUTO_FREE const char **list = xcalloc(r->now.n + 1, sizeof(*list));
 	const char *names = "";
 	size_t n = 0;
 
 	EACH_CONTAINER (c, &r->now)
 		if (filter(r, c))
-			*ARRAY_ADD(list, n) = c->name;
-	n = array_sort_unique(list, n, sizeof(*list), compare_names);
+			list[n++] = c->name;
+	qsort(list, n, sizeof(*list), compare_names);
 	for (size_t i = 0; i < n; i++)
 		names = arena_printf(r->arena, "%s%s%s", names, i ? ", " : "", list[i]);
 	return names;
