@@ -261,7 +261,7 @@ def test_the_guide(shop):
         deploy_by_loop(shop)
         deploy_by_ansible(shop)
     assert two.type("vipctl vip web.shop").count("shop:v4") == 2
-    assert "has replaced" in one.type("vipctl events web.shop")
+    assert "has replaced" in one.type("vipctl events --since=7d shop")
     assert two.sql("select pg_is_in_recovery()") == ["t"]
     assert two.sql("select distinct release from work order by 1") == ["v1", "v2", "v3", "v4"]
     assert two.sql("select count(*) from work where api not like '%says v_%'") == ["0"]

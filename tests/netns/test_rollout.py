@@ -98,7 +98,7 @@ def test_no_new_container_gets_a_client_before_all_are_ready(shop):
     ("echo no database >&2; exit 3", "shop-web-2 has ended with 3"),
     ("echo no database; exit 0", "shop-web-2 has ended with 0"),
     (f"{hello('v2')} & busybox sleep 5; echo no database; exit 4", "shop-web-2 has ended with 4"),
-    (f"echo no database; {IDLE}", "after 60 s, shop-web-2 does not serve web:8080: it does not listen")])
+    (f"echo no database; {IDLE}", "after 60 s, shop-web-2 does not listen on its port. If it needs longer")])
 def test_a_broken_release_is_refused(shop, script, cause):
     worker = {"image": "hello", "command": sh(IDLE)}
     shop.write({"api": shop.offered("api", hello("v1")), "web": shop.offered("web", hello("v1")), "worker": worker})
@@ -188,7 +188,7 @@ def test_the_first_rollout_counts_and_one_service(shop):
     shop.rollout()
     assert shop.runs("web", "v1", 3) and not shop.containers("debug")
     write("v1", scale=2)
-    assert "web: keep 2, and remove 1\n" in shop.rollout().stdout
+    assert "web: keep 2, start 0, remove 1\n" in shop.rollout().stdout
     shop.docker.docker("kill", min(shop.containers("web")))
     write("v2")
     shop.rollout("api")
@@ -295,6 +295,7 @@ def test_a_migration_that_was_left_running_keeps_its_database(shop):
     wait_output(first, "Waiting: shop-migrate-1 has not ended yet")
     first.signal("INT")
     wait_end(first, 1)
+    assert "Still running: shop-migrate-1." in first.output()
     write_with_migration(shop, "v2", "true")
     second = shop.start_rollout()
     wait_output(second, "Waiting for shop-migrate-1, which still runs.")

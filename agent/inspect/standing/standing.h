@@ -133,6 +133,7 @@ struct backend_words {
 	/* The backend is not drained, and its port is closed, its accept queue is full, or its
 	 * check fails. With `primary` the check does not count, because every standby fails it. */
 	bool has_port_fault;
+	bool is_starting; /* The text says that the backend has not listened yet. */
 };
 struct backend_words standing_backend_words(struct standing *s, size_t backend);
 /* Returns why the backend could not serve this node's clients, or NULL if it could. A drain is no such cause, and neither is

@@ -257,6 +257,7 @@ struct backend_words standing_backend_words(struct standing *s, size_t backend)
 	w.text = standing_printf(s, "%s%s%s", c.row.text, c.text_has_details ? "" : c.details,
 		b->weight && !(reasons & REASONS_CLOSED) ? "; used all the same" : "");
 	w.fix = c.row.is_loopback ? loopback_fix(s, &of->address, false) : c.row.fix;
+	w.is_starting = c.row.reasons == REASON_NOT_YET;
 	w.has_port_fault = b->faults & (REASONS_CLOSED | REASON_QUEUE_FULL | check) &&
 			   !readiness_drained(s->in->readiness, of);
 	if (!b->may_work)

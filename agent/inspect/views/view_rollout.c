@@ -64,13 +64,14 @@ static void put_backend(json_object *row, struct standing *s, size_t i)
 {
 	const struct vip_backend *b = &s->vip->backends[i];
 	const struct drained *drain = readiness_drained(s->in->readiness, b);
+	const struct backend_words w = standing_backend_words(s, i);
 	const char *problem = standing_unfit(s, i);
 	char text[ENDPOINT_STRLEN];
 
 	put_string(row, "backend", endpoint_format(&b->address, b->port, text));
 	put_string(row, "problem", problem);
-	put_string(
-		row, "fix", problem && !s->obstacle ? standing_backend_words(s, i).fix : nullptr);
+	put_string(row, "fix", problem && !s->obstacle ? w.fix : nullptr);
+	put_bool(row, "is_starting", !s->obstacle && w.is_starting);
 	if (s->projects[1])
 		put_string(row, "rival",
 			s->projects[str_equal(s->projects[0], b->notes->origin.project)]);

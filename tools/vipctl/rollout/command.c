@@ -89,6 +89,7 @@ static bool make_plan(struct rollout *r, bool is_dry_run)
 		return false;
 	plan_decide(&r->plan, r->config, r->images, &r->before, r->arena);
 	refusal = refusals_find(&r->plan, r->config, &r->before, &others, r->arena);
+	r->is_planned = !refusal;
 	return !refusal || rollout_fail(r, "%s", refusal);
 }
 
@@ -105,12 +106,14 @@ static void show_plan(const struct rollout *r)
 				   : s->is_early ? ", before the verdict"
 						 : ", after the verdict";
 
-		if (s->way == WAY_BESIDE && s->only_shrinks)
-			rollout_say(r, "%s: keep %zu, and remove %zu", s->name, s->count, s->n_old);
+		if (s->way == WAY_BESIDE && (s->n_well || !s->count))
+			rollout_say(r, "%s: keep %zu, start %zu, remove %zu", s->name, s->n_well,
+				s->count - s->n_well, s->n_old);
 		else if (s->way == WAY_BESIDE)
 			rollout_say(r, "%s: start %zu beside %zu old", s->name, s->count, s->n_old);
 		else if (s->way && (s->is_job || !s->was_running))
-			rollout_say(r, "%s: start %zu%s: %s", s->name, s->count, when, s->reason);
+			rollout_say(r, "%s: %s %zu%s", s->name, s->is_job ? "run" : "start",
+				s->count, when);
 		else if (s->way)
 			rollout_say(r, "%s: stop first%s: %s", s->name, when, s->reason);
 	}
@@ -132,27 +135,34 @@ static void show_failure(const struct rollout *r, const char *result)
 	fprintf(stderr, "%s\n", result);
 }
 
+static bool is_running_job(const struct rollout *r, const struct container *c)
+{
+	return service_of(r, c)->is_job && container_runs(c);
+}
+
 static const char *describe_failure(const struct rollout *r, enum outcome outcome)
 {
 	static const char *const results[] = {
 		[OUTCOME_WENT_BACK] = "The old containers go on.",
 		[OUTCOME_STUCK] = "Going back has failed, too. Run the rollout again.",
-		[OUTCOME_FAILED_LATE] = "That was after the verdict, so nothing is undone.",
-		[OUTCOME_NOT_WORKING] =
-			"This host has what the file says, but the last check has not passed.",
+		[OUTCOME_FAILED_LATE] =
+			"Nothing is undone. To go back, roll out the previous file.",
+		[OUTCOME_NOT_WORKING] = "This host has what the file says, but not all is ready.",
 	};
-	const char *names = "";
-	bool has_verdict = false;
+	const char *text = results[outcome], *names = "", *jobs = rollout_names(r, is_running_job);
 
-	EACH_PLANNED (s, &r->plan) {
-		has_verdict |= s->way == WAY_BESIDE;
-		if (is_not_undone(r, s) && outcome <= OUTCOME_STUCK)
-			names = arena_printf(r->arena, "%s%s%s", names,
-				*names ? ", " : " Not undone: ", s->name);
-	}
-	if (outcome == OUTCOME_FAILED_LATE && !has_verdict)
-		return "Nothing is undone: no service has started beside old containers.";
-	return arena_printf(r->arena, "%s%s%s", results[outcome], names, *names ? "." : "");
+	EACH_PLANNED (s, &r->plan)
+		if (is_not_undone(r, s) &&
+			(outcome <= OUTCOME_STUCK ||
+				(outcome == OUTCOME_FAILED_LATE && s->was_running)))
+			names = arena_printf(
+				r->arena, "%s%s%s", names, *names ? ", " : "", s->name);
+	if (*names)
+		text = arena_printf(r->arena, "%s %s: %s.", text,
+			outcome == OUTCOME_FAILED_LATE ? "These have lost their old containers"
+						       : "Not undone",
+			names);
+	return *jobs ? arena_printf(r->arena, "%s Still running: %s.", text, jobs) : text;
 }
 
 static json_object *describe_service(const struct rollout *r, const struct service_plan *s)
@@ -177,7 +187,7 @@ static int finish(const struct rollout *r, int status, bool is_changed)
 	json_object *services = json_object_new_array();
 
 	EACH_PLANNED (s, &r->plan)
-		if (s->is_chosen)
+		if (s->is_chosen && r->is_planned)
 			json_object_array_add(services, describe_service(r, s));
 	put_bool(answer, "ok", !status);
 	put_string(answer, "project", r->project);
@@ -201,7 +211,7 @@ static bool has_changed(const struct rollout *r, enum outcome outcome)
 	EACH_PLANNED (s, &r->plan)
 		if (outcome == OUTCOME_WENT_BACK ? is_not_undone(r, s) : s->way != WAY_KEEP)
 			return true;
-	return false;
+	return r->would_fetch;
 }
 
 int run_rollout(const struct options *o, int argc, char **argv)
@@ -224,7 +234,9 @@ int run_rollout(const struct options *o, int argc, char **argv)
 	outcome = is_dry_run ? OUTCOME_DONE : deploy(&r);
 	if (outcome)
 		show_failure(&r, describe_failure(&r, outcome));
-	else if (!is_dry_run || !r.plan.n_waves)
-		rollout_say(&r, r.plan.n_waves ? "Done." : "Nothing has changed.");
+	else if (!r.plan.n_waves)
+		rollout_say(&r, "Nothing %shas changed.", r.would_fetch ? "else " : "");
+	else if (!is_dry_run)
+		rollout_say(&r, "Done.");
 	return finish(&r, outcome ? STATUS_FAILED : 0, has_changed(&r, outcome));
 }

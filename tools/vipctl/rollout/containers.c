@@ -4,7 +4,6 @@
 #include <strings.h>
 
 #include "agent/base/array.h"
-#include "agent/base/checksum.h"
 #include "agent/traefik/traefik.h"
 #include "tools/vipctl/answer.h"
 
@@ -77,11 +76,11 @@ void containers_add(struct containers *all, json_object *details)
 const char *container_release(const struct container *c, struct arena *arena)
 {
 	json_object *config = get(c->details, "Config");
-	const char *all = arena_printf(arena, "%s %s", text_at(c->details, "Image"),
-		text_at(get(config, "Labels"), COMPOSE_LABEL "config-hash"));
+	const char *image = text_at(c->details, "Image"), *colon = strchr(image, ':');
 
-	return arena_printf(arena, "%s (%06" PRIx64 ")", text_at(config, "Image"),
-		checksum_add(CHECKSUM_START, all, strlen(all)) & 0xffffff);
+	return arena_printf(arena, "%s (image %.12s, settings %.6s)", text_at(config, "Image"),
+		colon ? colon + 1 : image,
+		text_at(get(config, "Labels"), COMPOSE_LABEL "config-hash"));
 }
 
 /* ---- vipd ---- */
@@ -103,6 +102,7 @@ void containers_take_offers(struct containers *all, json_object *offers)
 			all->arena, "%s: %s", text_at(offer, "vip"), text_at(offer, "problem"));
 		c->fix = get_text(offer, "fix", nullptr);
 		c->is_mistaken = get_bool(offer, "is_mistake");
+		c->is_starting = get_bool(offer, "is_starting");
 	}
 }
 

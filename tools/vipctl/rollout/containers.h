@@ -42,6 +42,7 @@ struct container {
 	/* Why one of its VIPs cannot use it, and what to do; NULL if all can. */
 	const char *problem, *fix;
 	bool is_mistaken; /* The problem is in its labels, so waiting does not help. */
+	bool is_starting; /* The problem is that it has not listened yet. */
 	enum fate fate;
 	bool is_old; /* The plan lets it go. */
 };
@@ -70,7 +71,7 @@ const char *containers_take_dry_run(struct containers *all, const char *output);
 /* Returns NULL if there is none with this short id. */
 struct container *containers_find(const struct containers *all, const char *id);
 enum request labels_request(json_object *labels);
-/* Returns the image, and a checksum of its content and the settings: "shop/web:1.4 (3f2a9c)". */
+/* Returns the image's name and id, and Compose's hash: "shop/web:1.4 (image 5d0da3dc9764, settings 3f2a9c)". */
 const char *container_release(const struct container *c, struct arena *arena);
 
 static inline bool container_runs(const struct container *c)

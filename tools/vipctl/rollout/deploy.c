@@ -135,13 +135,13 @@ static void mark_begun(struct rollout *r, enum way way)
 			progress_of(r, s)->stage = STAGE_BEGUN;
 }
 
-/* Returns the services of the present wave that go this way, with commas between them. */
+/* Returns the services of the present wave that get containers this way, with commas between them. */
 static const char *list_starting(const struct rollout *r, enum way way)
 {
 	const char *names = "";
 
 	EACH_PLANNED (s, &r->plan)
-		if (s->way == way && progress_of(r, s)->stage == STAGE_STARTING)
+		if (s->way == way && progress_of(r, s)->stage == STAGE_STARTING && !s->only_shrinks)
 			names = arena_printf(
 				r->arena, "%s%s%s", names, *names ? ", " : "", s->name);
 	return names;
@@ -167,16 +167,15 @@ static bool replace(struct rollout *r)
 
 static bool start_beside(struct rollout *r)
 {
+	const char *names = list_starting(r, WAY_BESIDE);
 	bool is_ok;
 
-	if (!*list_starting(r, WAY_BESIDE))
-		return true;
-	if (!observe_once(r))
-		return false;
-	rollout_say(r, "Starting %s beside the old containers.", list_starting(r, WAY_BESIDE));
-	is_ok = engine_remove(r, is_discarded_now) && observe_once(r) &&
-		engine_create(r, WAY_BESIDE) && observe_once(r) && traffic_hold(r, is_held_now) &&
-		engine_start(r, WAY_BESIDE);
+	if (*names)
+		rollout_say(r, "Starting %s beside the old containers.", names);
+	is_ok = observe_once(r) && engine_remove(r, is_discarded_now) && observe_once(r);
+	if (is_ok && *names)
+		is_ok = engine_create(r, WAY_BESIDE) && observe_once(r) &&
+			traffic_hold(r, is_held_now) && engine_start(r, WAY_BESIDE);
 	mark_begun(r, WAY_BESIDE);
 	return is_ok;
 }
@@ -200,8 +199,9 @@ static bool is_watched(const struct rollout *r, const struct container *c)
 
 static bool has_run_once(const struct rollout *r, const struct container *c)
 {
-	return progress_of(r, service_of(r, c))->is_awaited && is_wanted(r, c) &&
-	       !container_runs(c);
+	const struct service_plan *s = service_of(r, c);
+
+	return progress_of(r, s)->is_awaited && !s->is_job && is_wanted(r, c) && !container_runs(c);
 }
 
 static bool start_waves(struct rollout *r, bool early)
@@ -275,7 +275,9 @@ static void tell_events(struct rollout *r, bool early, bool is_refused)
 			text = arena_printf(r->arena, "the release %s has replaced %s", release,
 				s->old_release);
 		else
-			text = arena_printf(r->arena, "the release %s has started", release);
+			text = arena_printf(r->arena,
+				"the release %s has started, with %zu container%s", release,
+				s->count, plural((int64_t)s->count));
 		if (r->error && !is_undone_service)
 			text = arena_printf(
 				r->arena, "%s, but the rollout has failed: %s", text, r->error);
@@ -286,7 +288,7 @@ static void tell_events(struct rollout *r, bool early, bool is_refused)
 static bool go_back(struct rollout *r)
 {
 	r->ignores_interrupts = true;
-	rollout_say(r, "Going back: %s", r->error);
+	rollout_say(r, "Going back.");
 	if (!observe_once(r))
 		return false;
 	EACH_CONTAINER (c, &r->now)

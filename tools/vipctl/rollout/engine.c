@@ -183,6 +183,10 @@ static void show_warnings(const char *errors)
 	for (char *rest = copy, *line; (line = strsep(&rest, "\n"));)
 		if (strstr(line, " level=warning "))
 			fprintf(stderr, "%s\n", line);
+	if (strstr(errors, "--remove-orphans"))
+		fputs("vipctl: after the rollout, docker compose up -d --remove-orphans removes "
+		      "them\n",
+			stderr);
 }
 
 /* Without --scale, Compose would call some containers surplus, and not say whether they have changed. The plain form of its
@@ -214,7 +218,7 @@ bool engine_dry_run(struct rollout *r)
 
 static bool is_starting(const struct rollout *r, const struct service_plan *s, enum way way)
 {
-	return s->way == way && progress_of(r, s)->stage == STAGE_STARTING;
+	return s->way == way && progress_of(r, s)->stage == STAGE_STARTING && !s->only_shrinks;
 }
 
 /* Returns for each service whether a starting one needs it, or with `only_lenders` borrows from it, also through others. */
@@ -368,8 +372,11 @@ const char *engine_log(struct rollout *r, const struct container *c)
 				    ? json_object_array_get_idx(checks, length_of(checks) - 1)
 				    : nullptr;
 	const char *check_says = last_lines(text_at(last, "Output"), ERROR_LINES, r->arena);
-	const struct child_result log = child_run(
-		r, words_new(nullptr, "docker", "logs", "--tail=10", c->id, nullptr), CHILD_QUIET);
+	/* A job keeps its log from one rollout to the next. */
+	const char *since = c->n_restarts ? "0" : text_at(get(c->details, "State"), "StartedAt");
+	const struct child_result log = child_run(r,
+		words_new(nullptr, "docker", "logs", "--tail=10", "--since", since, c->id, nullptr),
+		CHILD_QUIET);
 
 	return last_lines(arena_printf(r->arena, "%s%s%s%s", log.output, log.errors,
 				  *check_says ? "health check: " : "", check_says),

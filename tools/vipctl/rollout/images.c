@@ -69,6 +69,7 @@ static bool fetch(struct rollout *r, enum fetch how, bool does_it)
 	if (*names)
 		rollout_say(r, "%s docker compose %s%s",
 			does_it ? "Running" : "A real run begins with", verb, names);
+	r->would_fetch |= *names && !does_it;
 	if (!*names || !does_it)
 		return true;
 	is_ok = child_run(r, STEAL(words), CHILD_SHOWN).is_ok;

@@ -169,6 +169,12 @@ static bool fail_for(struct rollout *r, struct finding f, nsec_t waited)
 		r->log = engine_log(r, f.culprit);
 	if (f.fitness == FAILED)
 		return rollout_fail(r, "%s", f.text);
+	if (f.culprit && !*f.culprit->health && f.culprit->is_starting)
+		return rollout_fail(r,
+			"after %" PRIu64
+			" s, %s does not listen on its port. If it needs longer, give it a "
+			"healthcheck with start_period",
+			waited / NSEC_PER_SEC, f.culprit->name);
 	return rollout_fail(r, "after %" PRIu64 " s, %s", waited / NSEC_PER_SEC, f.text);
 }
 

@@ -130,7 +130,7 @@ static bool is_well(const struct service_plan *s, const struct container *c)
 /* Marks the old containers, and returns whether the service has to change. Of too many, those that do not run go first. */
 static bool find_old(const struct planner *p, struct service_plan *s)
 {
-	size_t n_kept = 0, n_well = 0;
+	size_t n_kept = 0;
 
 	for (int pass = 0; pass < 2; pass++)
 		EACH_CONTAINER (c, p->all) {
@@ -139,10 +139,10 @@ static bool find_old(const struct planner *p, struct service_plan *s)
 			c->is_old = is_stale(c) || n_kept == s->count;
 			s->n_old += c->is_old;
 			n_kept += !c->is_old;
-			n_well += !c->is_old && is_well(s, c);
+			s->n_well += !c->is_old && is_well(s, c);
 		}
-	s->only_shrinks = n_well == s->count;
-	return s->n_old || n_well < s->count || get(s->spec, "provider");
+	s->only_shrinks = s->n_well == s->count;
+	return s->n_old || s->n_well < s->count || get(s->spec, "provider");
 }
 
 static void describe_past(const struct planner *p, struct service_plan *s)

@@ -17,9 +17,9 @@ enum way : uint8_t {
 
 struct service_plan {
 	const char *name;
-	json_object *spec; /* Its part of the project's configuration. */
-	size_t count;      /* The number of containers that it is to have. */
-	size_t n_old;
+	json_object *spec;    /* Its part of the project's configuration. */
+	size_t count;         /* The number of containers that it is to have. */
+	size_t n_old, n_well; /* So many of its containers go, and so many are as they should be. */
 	bool is_chosen; /* The run is about it. Otherwise it stays as it is, and nobody looks at it. */
 	enum way way;
 	const char *reason; /* Why it stops first. */

@@ -33,6 +33,8 @@ struct rollout {
 
 	struct containers before, now;
 	struct plan plan;
+	bool is_planned;
+	bool would_fetch;          /* A dry run has left out a pull or a build. */
 	struct progress *progress; /* It has an element for each service of the plan. */
 	json_object *held;         /* The ids that vipd is to hold out. */
 	nsec_t hold_renewed;
