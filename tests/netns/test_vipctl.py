@@ -54,7 +54,8 @@ def test_every_command_in_both_forms(overlay, node):
     overlay.wait_all_up()
     silent = {"offer", "withdraw"}  # as cp and rm are
     once = {"expose", "unexpose", "forget"}  # the second time there is such a pool, or no such node
-    for command in [c for c in commands() if c not in silent | once | {"flush"}] + ["flush"]:
+    with_docker = {"rollout"}  # test_rollout.py has both of its forms
+    for command in [c for c in commands() if c not in silent | once | with_docker | {"flush"}] + ["flush"]:
         # What is so at one moment may be otherwise at the next, so both forms are asked until they agree.
         text, for_programs = wait_until(
             lambda c=command: (r := (run(node, *words(c, overlay)), run(node, *words(c, overlay), "--json")))

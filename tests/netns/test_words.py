@@ -84,7 +84,7 @@ def test_no_word_of_mesos(overlay):
     said.ask(node, *LOOKING, "vip sick", *(f"why {name}" for name in (
         "closed", "sick", "10.200.0.1:8080", "11.0.0.7:8080", "10.201.0.1:8080", "gone", "nameless", "broken",
         f"{node.address}:8080", f"{node.address}:81", node.address, victim.address, f"{victim.address}:8080")))
-    said.ask(node, "wait redis", "wait --timeout=1s :81")
+    said.ask(node, "wait redis", "wait --timeout=1s :81", "rollout")
     said.ask(other, "status", "doctor")
     # Scripts find the checks under their names.
     steps = node.ask("/v1/why?q=redis")[0]["steps"]
