@@ -155,10 +155,16 @@ def test_watch_once_since_and_last(cluster, node):
         done = node.vipctl("watch", "--once", *args, "--json", json=False)
         assert done.returncode == 0, done.stderr
         return [e for e in map(json.loads, done.stdout.splitlines()) if "seq" in e]
-    every = once("--since=0")
+
+    def ask_in_a_quiet_moment():
+        """Backends that begin to listen still add events."""
+        every = once("--since=0")
+        answers = every, once("--last=2"), once(f"--since={every[-1]['seq']}")
+        return once("--since=0") == every and answers
+    every, last, later = wait_until(ask_in_a_quiet_moment, "no event comes between the questions")
     assert [e["seq"] for e in every] == list(range(1, len(every) + 1))
-    assert once("--last=2") == every[-2:]
-    assert once(f"--since={every[-1]['seq']}") == []
+    assert last == every[-2:]
+    assert later == []
     assert node.vipctl("watch", "--since=x", json=False, check=False).returncode == 2
     node.stop_vipd()
     assert node.vipctl("watch", "--once", json=False, check=False).returncode == 2
