@@ -351,3 +351,10 @@ def test_a_service_that_would_lose_its_shared_name_is_refused(shop):
     assert "would then lose db:8080 to the project other" in shop.rollout(status=1).stderr
     write("v2", **{"vipd.project": "other"})
     shop.rollout()
+
+
+@pytest.mark.long
+def test_a_job_that_fails_again_shows_only_its_last_run(shop):
+    write_with_migration(shop, "v1", "echo column exists; exit 1")
+    for _ in range(2):
+        assert json.loads(shop.rollout("--json", status=1).stdout)["log"] == "column exists"

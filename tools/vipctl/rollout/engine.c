@@ -372,8 +372,10 @@ const char *engine_log(struct rollout *r, const struct container *c)
 				    ? json_object_array_get_idx(checks, length_of(checks) - 1)
 				    : nullptr;
 	const char *check_says = last_lines(text_at(last, "Output"), ERROR_LINES, r->arena);
-	/* A job keeps its log from one rollout to the next. */
-	const char *since = c->n_restarts ? "0" : text_at(get(c->details, "State"), "StartedAt");
+	/* A job keeps its log from one rollout to the next. Docker's time of the start can be later than the first line. */
+	const struct container *before = containers_find(&r->before, c->id);
+	const bool had_ended = before && before->state == CONTAINER_ENDED;
+	const char *since = had_ended ? text_at(get(before->details, "State"), "FinishedAt") : "0";
 	const struct child_result log = child_run(r,
 		words_new(nullptr, "docker", "logs", "--tail=10", "--since", since, c->id, nullptr),
 		CHILD_QUIET);
