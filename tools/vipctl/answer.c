@@ -18,6 +18,14 @@ json_object *get(json_object *o, const char *key)
 	return v;
 }
 
+const char *get_endpoint(json_object *backend, char buf[static ENDPOINT_STRLEN])
+{
+	struct ip_addr address = {0};
+
+	(void)ip_addr_parse(get_text(backend, "address", ""), &address);
+	return endpoint_format(&address, (uint16_t)get_int(backend, "port"), buf);
+}
+
 const char *get_main_address(json_object *node, const char *fallback)
 {
 	return get_text(node, "address", get_text(node, "address6", fallback));

@@ -8,6 +8,7 @@
 #include "agent/base/items.h"
 #include "agent/inspect/put.h"
 #include "columns.h"
+#include "ipvs/model.h"
 
 /* Exit statuses. */
 #define STATUS_FAILED 1
@@ -19,6 +20,8 @@ double get_seconds(json_object *o, const char *key);
 bool get_bool(json_object *o, const char *key);
 /* The address by which a node is known: its "address", or without IPv4 its "address6". */
 const char *get_main_address(json_object *node, const char *fallback);
+/* Writes a backend's "address" and "port" as "1.2.3.4:80" or "[fd01::1]:80", and returns buf. */
+const char *get_endpoint(json_object *backend, char buf[static ENDPOINT_STRLEN]);
 
 /* Takes what could drive a terminal out of all texts in it: they are other people's. */
 void disarm_answer(json_object *o);

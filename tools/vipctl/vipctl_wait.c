@@ -29,19 +29,11 @@ static char *find_query(const struct options *o, const char *own, const char *te
 	return strchr(text, ':') ? host_resolve_endpoint(o, text) : xstrdup(text);
 }
 
-static const char *endpoint_of(json_object *backend, char buf[static ENDPOINT_STRLEN])
-{
-	struct ip_addr address = {0};
-
-	(void)ip_addr_parse(get_text(backend, "address", ""), &address);
-	return endpoint_format(&address, (uint16_t)get_int(backend, "port"), buf);
-}
-
 /* vipd learns that a firewall is in the way only when clients fail, so this host tries a backend on another one itself. */
 static bool is_reachable(json_object *vip, json_object *backend)
 {
 	char buf[ENDPOINT_STRLEN];
-	AUTO_FREE char *url = xasprintf("http://%s/", endpoint_of(backend, buf));
+	AUTO_FREE char *url = xasprintf("http://%s/", get_endpoint(backend, buf));
 	CURL *easy;
 	CURLcode code;
 
@@ -63,7 +55,7 @@ static char *describe(json_object *vip, json_object *backend, const char *proble
 {
 	char buf[ENDPOINT_STRLEN];
 
-	return xasprintf("%s of %s: %s%s%s", endpoint_of(backend, buf), get_text(vip, "vip", "?"),
+	return xasprintf("%s of %s: %s%s%s", get_endpoint(backend, buf), get_text(vip, "vip", "?"),
 		problem, fix ? ". Fix: " : "", str_or(fix, ""));
 }
 

@@ -124,10 +124,12 @@ static struct offered describe_mistake(
 /* Adds an entry to the node's list that reports a mistake in a tag, unless there are too many. */
 static void add_mistake(struct request *q, const char *vip, const char *what, const char *fix)
 {
-	const struct offered o = describe_mistake(q, vip, what, fix);
+	struct offered o;
 
-	if (q->n_mistakes++ < MISTAKES_OF_ONE && q->r->to->n_mistaken < MISTAKES_MAX)
-		add(q->r, &o);
+	if (q->n_mistakes++ >= MISTAKES_OF_ONE || q->r->to->n_mistaken >= MISTAKES_MAX)
+		return;
+	o = describe_mistake(q, vip, what, fix);
+	add(q->r, &o);
 }
 
 const char *tags_id(struct reading *r, const struct offered *o)
@@ -324,9 +326,8 @@ static bool may_ask(struct request *q, const char *name, const char *shown)
 		arena_printf(q->r->arena, "project %s is refused, because project %s had this name",
 			q->project, rival),
 		"put ${COMPOSE_PROJECT_NAME} into the name; or to share it, use one project name "
-		"or the "
-		"label vipd.project. If the other project has gone, run docker compose up -d "
-		"--force-recreate");
+		"or the label vipd.project. If the other project has gone, run "
+		"docker compose up -d --force-recreate");
 	o.admission = ADMISSION_REFUSED;
 	add(q->r, &o);
 	return false;

@@ -46,8 +46,8 @@ struct tagged {
 	const char *container_id;
 	int container_pid;
 	const char *project, *image; /* Those of a container; each may be NULL or empty. */
-	uint64_t
-		created; /* When the container was, in microseconds since 1970; 0 if that is not known. */
+	/* When the container was created, in microseconds since 1970; 0 if that is not known. */
+	uint64_t created;
 	bool is_held; /* A rollout holds the container out. */
 	/* The instance is a container in the host's network, so it needs to publish no port. */
 	bool has_all_ports;

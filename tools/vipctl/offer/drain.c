@@ -21,11 +21,8 @@
 static bool is_backend(const struct offer_drain *d, json_object *b)
 {
 	char text[ENDPOINT_STRLEN];
-	struct ip_addr address;
 
-	return ip_addr_parse(get_text(b, "address", ""), &address) == 0 &&
-	       strcmp(endpoint_format(&address, (uint16_t)get_int(b, "port"), text), d->backend) ==
-		       0;
+	return strcmp(get_endpoint(b, text), d->backend) == 0;
 }
 
 /* The progress of a backend's drain, over all its VIPs. All fields are false if vipd does not answer. */

@@ -9,21 +9,30 @@
 #include <sys/mman.h>
 #include <sys/wait.h>
 
-#include "agent/inspect/put.h"
 #include "tools/vipctl/rollout/traffic.h"
 
 constexpr useconds_t LOOK_EVERY_US = 5000;
+
+void words_add(json_object *words, const char *word)
+{
+	json_object_array_add(words, json_object_new_string(word));
+}
+
+void words_add_all(json_object *words, json_object *more)
+{
+	FOR_ITEMS (word, more)
+		json_object_array_add(words, json_object_get(word));
+}
 
 json_object *words_new(json_object *first, ...)
 {
 	json_object *words = json_object_new_array();
 	va_list args;
 
-	FOR_ITEMS (word, first)
-		json_object_array_add(words, json_object_get(word));
+	words_add_all(words, first);
 	va_start(args, first);
 	for (const char *word; (word = va_arg(args, const char *));)
-		json_object_array_add(words, json_object_new_string(word));
+		words_add(words, word);
 	va_end(args);
 	return words;
 }

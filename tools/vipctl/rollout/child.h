@@ -21,3 +21,6 @@ struct child_result {
 struct child_result child_run(struct rollout *r, json_object *words, enum child_mode mode);
 /* Returns a new list of words: those of `first`, which may be NULL, and then the others up to a NULL. */
 [[gnu::sentinel]] json_object *words_new(json_object *first, ...);
+/* Unlike put_append(), this keeps bytes that are not UTF-8, as the path of a file may have. */
+void words_add(json_object *words, const char *word);
+void words_add_all(json_object *words, json_object *more);

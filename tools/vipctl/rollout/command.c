@@ -12,7 +12,6 @@
 #include "tools/vipctl/rollout/images.h"
 #include "tools/vipctl/rollout/observe.h"
 #include "tools/vipctl/rollout/refusals.h"
-
 #include "tools/vipctl/rollout/traffic.h"
 
 static void rollout_done(struct rollout *r)
@@ -44,8 +43,7 @@ static bool parse(struct rollout *r, int argc, char **argv, bool *ret_dry_run)
 									: " needs a value");
 			return false;
 		} else {
-			json_object_array_add(*argv[i] == '-' ? r->compose : r->selected,
-				json_object_new_string(argv[i]));
+			words_add(*argv[i] == '-' ? r->compose : r->selected, argv[i]);
 		}
 	}
 	return true;

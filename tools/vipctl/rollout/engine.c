@@ -14,17 +14,6 @@ constexpr size_t ERROR_LINES = 3;
 /* Later commands must use the images that the plan has seen. */
 #define SAME_IMAGES "--pull=never", "--no-build"
 
-static void add_word(json_object *words, const char *word)
-{
-	json_object_array_add(words, json_object_new_string(word));
-}
-
-static void add_words(json_object *words, json_object *more)
-{
-	FOR_ITEMS (word, more)
-		json_object_array_add(words, json_object_get(word));
-}
-
 static const char *last_lines(const char *text, size_t n_lines, struct arena *arena)
 {
 	size_t end = strlen(text), begin;
@@ -75,8 +64,7 @@ bool engine_check(struct rollout *r)
 		return true;
 	return rollout_fail(r,
 		"docker talks to %s, but this host's vipd reads %s. Run vipctl rollout on the host "
-		"of "
-		"the containers, or set DOCKER_HOST",
+		"of the containers, or set DOCKER_HOST",
 		host, r->docker_socket);
 }
 
@@ -86,7 +74,7 @@ static json_object *ask_config(struct rollout *r, json_object *named)
 	AUTO_JSON json_object *config = nullptr;
 	struct child_result result;
 
-	add_words(words, named);
+	words_add_all(words, named);
 	result = child_run(r, words, CHILD_QUIET);
 	if (!check(r, "compose config", result))
 		return nullptr;
@@ -135,7 +123,6 @@ static int try_list(struct rollout *r, struct containers *to, bool of_others)
 		int error;
 
 		if ((s && s->is_chosen) == of_others)
-
 			continue;
 		error = client_try(r->docker_socket, "GET", path, &details);
 		if (error)
@@ -173,7 +160,7 @@ static size_t count_containers(
 
 static void add_scale(struct rollout *r, json_object *words, const char *service, size_t n)
 {
-	add_word(words, arena_printf(r->arena, "--scale=%s=%zu", service, n));
+	words_add(words, arena_printf(r->arena, "--scale=%s=%zu", service, n));
 }
 
 static void show_warnings(const char *errors)
@@ -204,7 +191,7 @@ bool engine_dry_run(struct rollout *r)
 		if (n)
 			add_scale(r, words, s->name, n);
 		if (s->is_chosen && length_of(r->selected))
-			add_word(words, s->name);
+			words_add(words, s->name);
 	}
 	result = child_run(r, words, CHILD_QUIET);
 	show_warnings(result.errors);
@@ -245,9 +232,9 @@ static bool run_up(
 	const bool *is_needed = find_needed(r, way, !with_needs);
 
 	if (!with_needs)
-		add_word(words, "--no-deps");
+		words_add(words, "--no-deps");
 	if (!recreates)
-		add_word(words, "--no-recreate");
+		words_add(words, "--no-recreate");
 	EACH_PLANNED (s, &r->plan) {
 		if (!is_starting(r, s, way) && !is_needed[s - r->plan.list])
 			continue;
@@ -255,7 +242,7 @@ static bool run_up(
 			s->count + (s->way == WAY_BESIDE
 						   ? count_containers(r, &r->now, s->name, true)
 						   : 0));
-		add_word(words, s->name);
+		words_add(words, s->name);
 	}
 	return check(r, "compose up", child_run(r, words, CHILD_QUIET));
 }
@@ -302,7 +289,7 @@ static void add_unescaped(
 
 	for (char *at = text; (at = strstr(at, "$$")); at++)
 		memmove(at, at + 1, strlen(at));
-	add_word(words, text);
+	words_add(words, text);
 }
 
 /* The container is drained by now, so it is stopped even if a hook fails. */
@@ -320,7 +307,7 @@ static void run_hook(struct rollout *r, const struct container *c, json_object *
 	if (json_object_is_type(environment, json_type_object))
 		json_object_object_foreachC (environment, i)
 			add_unescaped(r, words, arena_printf(r->arena, "--env=%s=", i.key), i.val);
-	add_word(words, c->id);
+	words_add(words, c->id);
 	FOR_ITEMS (word, get(hook, "command"))
 		add_unescaped(r, words, "", word);
 	if (!child_run(r, words, CHILD_QUIET).is_ok)
@@ -331,7 +318,7 @@ static bool run_for(struct rollout *r, const char *verb, json_object *ids)
 {
 	json_object *words = length_of(ids) ? words_new(nullptr, "docker", verb, nullptr) : nullptr;
 
-	add_words(words, ids);
+	words_add_all(words, ids);
 	return !words || check(r, verb, child_run(r, words, CHILD_QUIET));
 }
 
@@ -347,7 +334,7 @@ bool engine_stop(struct rollout *r, container_filter filter)
 			FOR_ITEMS (hook, container_runs(c) ? get(service_of(r, c)->spec, "pre_stop")
 							   : nullptr)
 				run_hook(r, c, hook);
-			add_word(ids, c->id);
+			words_add(ids, c->id);
 		}
 		if (!run_for(r, "stop", ids))
 			return false;
@@ -361,7 +348,7 @@ bool engine_remove(struct rollout *r, container_filter filter)
 
 	EACH_CONTAINER (c, &r->now)
 		if (filter(r, c))
-			add_word(ids, c->id);
+			words_add(ids, c->id);
 	return engine_stop(r, filter) && run_for(r, "rm", ids);
 }
 

@@ -63,7 +63,7 @@ static bool fetch(struct rollout *r, enum fetch how, bool does_it)
 
 	EACH_PLANNED (s, &r->plan)
 		if (s->is_chosen && needs_fetch(r, s, how)) {
-			put_append(words, s->name);
+			words_add(words, s->name);
 			names = arena_printf(r->arena, "%s %s", names, s->name);
 		}
 	if (*names)

@@ -8,7 +8,6 @@
 #include "tools/vipctl/rollout/traffic.h"
 
 constexpr nsec_t DRAIN_FOR = 10 * NSEC_PER_SEC;
-constexpr nsec_t VIPD_PATIENCE = 30 * NSEC_PER_SEC;
 constexpr useconds_t LOOK_EVERY_US = 100'000;
 /* A wait that lasts this long says what it is for. */
 constexpr nsec_t EXPLAIN_AFTER = 5 * NSEC_PER_SEC;
@@ -32,7 +31,7 @@ struct finding {
 
 bool observe_once(struct rollout *r)
 {
-	for (const nsec_t end = now_ns() + VIPD_PATIENCE;; usleep(LOOK_EVERY_US)) {
+	for (const nsec_t end = now_ns() + TRAFFIC_PATIENCE;; usleep(LOOK_EVERY_US)) {
 		traffic_renew_holds(r);
 		if (!rollout_goes_on(r) || !engine_list(r, &r->now, false))
 			return false;
@@ -40,7 +39,7 @@ bool observe_once(struct rollout *r)
 		if (r->now.has_offers)
 			return true;
 		if (now_ns() > end)
-			return rollout_fail(r, "vipd does not answer at %s", r->options->socket);
+			return traffic_give_up(r);
 	}
 }
 

@@ -81,8 +81,9 @@ static void add_in_order(struct planner *p, const char *name, size_t depth)
 
 /* ---- which containers go ---- */
 
-/* The largest release keeps a count from --scale, and does not double after a run that was killed. It can if
- * that run was only restarting the service, for `depends_on` with `restart: true`, since old and new are one release then. */
+/* The largest release keeps a count from --scale, also after a run that was killed. But the count doubles if that run was
+ * replacing the service only because of a dependency, since old and new are one release then. Compose asks for that with
+ * `restart: true`, and in 2.26 for every dependent of a changed service. */
 static size_t find_count(const struct planner *p, const struct service_plan *s)
 {
 	json_object *stated = get(s->spec, "scale") ?: get(get(s->spec, "deploy"), "replicas");

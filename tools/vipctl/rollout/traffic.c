@@ -11,8 +11,6 @@
 constexpr int HOLD_SECONDS = 60;
 constexpr int DRAIN_SECONDS = 600;
 constexpr nsec_t RENEW_EVERY = 10 * NSEC_PER_SEC;
-/* vipd may restart during a rollout. */
-constexpr nsec_t PATIENCE = 30 * NSEC_PER_SEC;
 constexpr useconds_t RETRY_EVERY_US = 100'000;
 
 #define DRAINER "rollout"
@@ -43,7 +41,7 @@ void traffic_describe(const struct rollout *r, struct containers *all)
 /* Sends a request until vipd answers it. Returns as client_try(). */
 static int insist(const struct rollout *r, const char *method, const char *path, const char *body)
 {
-	const nsec_t end = now_ns() + PATIENCE;
+	const nsec_t end = now_ns() + TRAFFIC_PATIENCE;
 
 	for (;; usleep(RETRY_EVERY_US)) {
 		AUTO_JSON json_object *answer = nullptr;
@@ -54,7 +52,7 @@ static int insist(const struct rollout *r, const char *method, const char *path,
 	}
 }
 
-static bool fail_for_vipd(struct rollout *r)
+bool traffic_give_up(struct rollout *r)
 {
 	return rollout_fail(r, "vipd does not answer at %s", r->options->socket);
 }
@@ -83,7 +81,7 @@ bool traffic_hold(struct rollout *r, container_filter filter)
 	EACH_CONTAINER (c, &r->now)
 		if (filter(r, c))
 			put_append(r->held, c->id);
-	return send_holds(r, HOLD_SECONDS, true) == 0 || fail_for_vipd(r);
+	return send_holds(r, HOLD_SECONDS, true) == 0 || traffic_give_up(r);
 }
 
 void traffic_renew_holds(struct rollout *r)
@@ -95,7 +93,7 @@ void traffic_renew_holds(struct rollout *r)
 bool traffic_release(struct rollout *r)
 {
 	if (send_holds(r, 0, true) < 0)
-		return fail_for_vipd(r);
+		return traffic_give_up(r);
 	json_object_put(r->held);
 	r->held = json_object_new_array();
 	return true;
@@ -118,7 +116,7 @@ static bool order(
 				continue;
 			error = insist(r, "POST", path, nullptr);
 			if (error && error != -EREMOTEIO)
-				return fail_for_vipd(r);
+				return traffic_give_up(r);
 		}
 	return true;
 }
@@ -136,10 +134,8 @@ bool traffic_undrain(struct rollout *r, container_filter filter)
 static bool is_chosen(const struct rollout *r, container_filter filter, json_object *backend)
 {
 	char text[ENDPOINT_STRLEN];
-	struct ip_addr address = {};
 
-	(void)ip_addr_parse(text_at(backend, "address"), &address);
-	endpoint_format(&address, (uint16_t)get_int(backend, "port"), text);
+	get_endpoint(backend, text);
 	EACH_CONTAINER (c, &r->now)
 		FOR_ITEMS (offer, c->offers)
 			if (strcmp(text_at(offer, "backend"), text) == 0 && filter(r, c))

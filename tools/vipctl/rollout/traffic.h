@@ -3,6 +3,11 @@
 /* What a rollout asks of vipd: who works, and who is to get clients. */
 #include "tools/vipctl/rollout/rollout.h"
 
+/* vipd may restart during a rollout, so it gets this long to answer. */
+constexpr nsec_t TRAFFIC_PATIENCE = 30 * NSEC_PER_SEC;
+/* Fails the rollout because it has not. */
+bool traffic_give_up(struct rollout *r);
+
 /* Sets r->docker_socket. Returns 0, or the exit status after it has told why not. */
 int traffic_connect(struct rollout *r);
 /* Adds what vipd knows to the containers. If it does not answer, `has_offers` stays false. */
