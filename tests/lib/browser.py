@@ -38,6 +38,7 @@ class Browser:
         self.failed = []  # URLs that could not be loaded
         self.prompts = []  # The origin and the realm of each question for a password.
         self._login = None
+        self._is_loading = False
         self._number = 0
         self._buffer = b""
         self._session = None
@@ -147,6 +148,7 @@ class Browser:
 
     def open(self, url):
         self.call("Page.navigate", url=url)
+        self._is_loading = True
 
     def run(self, expression):
         """The value of a JavaScript expression."""
@@ -156,14 +158,19 @@ class Browser:
         return result["result"].get("value")
 
     def wait(self, expression, timeout=15):
-        """Until it is true; its value."""
+        """Until it is true; its value. The first wait for a page also gets the browser's own time-out: on a busy
+        machine, a Chromium that is not in the disk's cache needs over 10 s for its first page."""
+        timeout += self.timeout * self._is_loading
+        self._is_loading = False
         deadline = time.monotonic() + timeout
         while True:
             value = self.run(expression)
             if value:
                 return value
             if time.monotonic() > deadline:
-                raise Failure(f"not within {timeout} s: {expression}\n{self.run('document.body.innerText')[:3000]}\n"
+                text = self.run("document.body?.innerText") or ""
+                # A run's summary has only the first line.
+                raise Failure(f"not within {timeout} s: {expression}; the page begins {text[:200]!r}\n{text[:3000]}\n"
                               + "\n".join(self.complaints))
             time.sleep(0.05)
 
