@@ -5,6 +5,7 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/items.h"
 #include "agent/base/util.h"
 #include "agent/ingress/haproxy/haproxy_config.h"
 #include "agent/ingress/labels/labels.h"
@@ -12,6 +13,7 @@
 #include "agent/ingress/labels/wish.h"
 #include "agent/table/names.h"
 #include "agent/table/vip_label.h"
+#include "agent/traefik/definitions.h"
 #include "agent/traefik/traefik.h"
 
 /* Returns the VIP with this port and protocol that is called NAME.SUFFIX, or just NAME if `suffix` is NULL. IPv4 is preferred.
@@ -103,38 +105,43 @@ static bool has_host(const struct strset *hosts, const char *route)
 	return strset_find(hosts, key, strcspn(key, ":/")) != STRSET_NONE;
 }
 
+/* `wish` may be NULL. */
+static void add_hosts(struct strset *to, const char *wish)
+{
+	struct wish w;
+
+	if (!wish)
+		return;
+	if (wish_read(&w, wish))
+		for (size_t k = 0; k < w.n_routes; k++)
+			(void)strset_add(to, wish_key(w.routes[k]), strcspn(wish_key(w.routes[k]), ":/"));
+	wish_done(&w);
+}
+
 static bool is_of_tasks(struct gathering *g, const char *route)
 {
 	const struct vip_table *pools = g->of_tasks.arena ? NULL : g->table->pools;
 
 	if (!g->of_tasks.arena)
 		strset_init(&g->of_tasks, g->to->arena);
-	for (size_t i = 0; pools && i < pools->n_vips; i++) {
-		struct wish w;
-
-		if (!pools->vips[i].wish)
-			continue;
-		if (wish_read(&w, pools->vips[i].wish))
-			for (size_t k = 0; k < w.n_routes; k++)
-				(void)strset_add(&g->of_tasks, wish_key(w.routes[k]),
-					strcspn(wish_key(w.routes[k]), ":/"));
-		wish_done(&w);
-	}
+	for (size_t i = 0; pools && i < pools->n_vips; i++)
+		add_hosts(&g->of_tasks, pools->vips[i].wish);
 	return has_host(&g->of_tasks, route);
 }
 
 /* Adds each route of the Traefik routers in `text` to the competing routes in g->claims, unless a service's
  * configuration file or a Mesos application has the route's host name. `vip` serves the routes, or is NULL if nothing
  * does. `upgrades` says that the routes come from the tag vipd.host. */
-static void claim(struct gathering *g, const char *text, const char *owner, const struct vip *vip,
-	bool upgrades)
+static void claim(struct gathering *g, const char *text, const char *owner, const char *task,
+	const struct vip *vip, bool upgrades)
 {
 	struct router r;
 
 	while (router_next(g->to->arena, &text, &r)) {
-		const struct router *kept =
-			*r.name ? arena_copy(g->to->arena, &r, sizeof(r)) : NULL;
+		const struct router *kept;
 
+		r = definitions_apply(g->to->definitions, owner, task, &r, &g->to->policy);
+		kept = *r.name ? arena_copy(g->to->arena, &r, sizeof(r)) : NULL;
 		for (size_t i = 0; i < r.n_routes; i++)
 			if (!has_host(&g->to->of_files, r.routes[i]) &&
 				!is_of_tasks(g, r.routes[i]))
@@ -143,11 +150,11 @@ static void claim(struct gathering *g, const char *text, const char *owner, cons
 	}
 }
 
-static void add_route(void *userdata, const char *route, const void *vip)
+static void add_route(void *userdata, struct wish_route r, const void *vip)
 {
 	struct host_routes *to = userdata;
 
-	*ARRAY_ADD(to->list, to->n) = (struct host_route){route, vip};
+	*ARRAY_ADD(to->list, to->n) = (struct host_route){r.route, vip, r.steps};
 }
 
 /* Returns the options of the VIP's backend `k` if they ask for a host name that a pool can publish, and otherwise
@@ -169,8 +176,8 @@ static void take_files(struct gathering *g, const struct vip *v)
 		if (!o || !o->host || has_host(&g->to->of_files, o->host))
 			continue;
 		(void)strset_number(&g->to->of_files, o->host);
-		add_route(g->to, arena_printf(g->to->arena, "%s/", o->host), v);
-		add_route(g->to, arena_printf(g->to->arena, "%s" WISH_UPGRADE, o->host), v);
+		add_route(g->to, (struct wish_route){arena_printf(g->to->arena, "%s/", o->host)}, v);
+		add_route(g->to, (struct wish_route){arena_printf(g->to->arena, "%s" WISH_UPGRADE, o->host)}, v);
 	}
 }
 
@@ -186,9 +193,46 @@ static void take_tags(struct gathering *g, const struct vip *v, unsigned int kin
 		if (routes && strcmp(routes, last) != 0 &&
 			kinds & (traefik ? VIPS_OF_TRAEFIK : VIPS_OF_HOST)) {
 			last = routes;
-			claim(g, strchrnul(routes, ' '), v->backends[k].framework_id, v, !traefik);
+			claim(g, strchrnul(routes, ' '), v->backends[k].framework_id, v->backends[k].task,
+				v, !traefik);
 		}
 	}
+}
+
+static void reserve(struct gathering *g, const char *host, const char *owner)
+{
+	*ARRAY_ADD(g->claims, g->n) = (struct routing_claim){
+		arena_printf(g->to->arena, "%.*s/", (int)strcspn(host, "/"), host), NULL, owner};
+}
+
+/* Keeps routers without a host from the names of service files and of Mesos, and from those of vipd.host in other pools. */
+static void reserve_others(struct gathering *g, const struct host_route *vips, size_t n)
+{
+	const struct vip_table *pools = g->table->pools;
+
+	(void)is_of_tasks(g, "/");
+	for (size_t i = 0; pools && i < pools->n_left; i++)
+		add_hosts(&g->of_tasks, pools->left[i].wish);
+	for (size_t i = 0; i < g->of_tasks.n; i++)
+		reserve(g, g->of_tasks.strings[i], "");
+	for (const struct host_route *r = vips; r < vips + n; r++)
+		for (size_t k = 0; k < r->vip->n_backends; k++) {
+			const struct backend_options *o = options_or_none(options_of(r->vip, k));
+
+			if (o->host)
+				reserve(g, o->host, "");
+			for (const char *at = o->routes; o->routes && !str_starts_with(o->routes, TRAEFIK_GROUP) &&
+							 (at = options_next_route(at));)
+				reserve(g, at, r->vip->backends[k].framework_id);
+		}
+}
+
+static bool has_router_for_all(const struct gathering *g)
+{
+	for (size_t i = 0; i < g->n; i++)
+		if (g->claims[i].target && *g->claims[i].route == '*')
+			return true;
+	return false;
 }
 
 static int compare_vips(const struct vip *a, const struct vip *b)
@@ -216,14 +260,17 @@ static bool has_routes(const struct vip *v)
 
 /* Returns whether `text` has a Traefik router for HTTP that the pool may publish (if `open`), or one that it may not
  * publish (otherwise). */
-static bool has_router(const struct host_routes *routes, const char *text, bool open)
+static bool has_router(const struct host_routes *routes, const char *owner, const char *task,
+	const char *text, bool open)
 {
 	struct router r;
 
-	while (router_next(routes->arena, &text, &r))
+	while (router_next(routes->arena, &text, &r)) {
+		r = definitions_apply(routes->definitions, owner, task, &r, &routes->policy);
 		if (traefik_has_pages(&r) &&
 			router_is_open(router_judge(&r, &routes->policy)) == open)
 			return true;
+	}
 	return false;
 }
 
@@ -232,8 +279,17 @@ bool vips_withholds(const void *routes, const struct vip_backend *b)
 	const struct host_routes *r = routes;
 
 	return strset_find(&r->guarded, b->task, strlen(b->task)) != STRSET_NONE &&
-	       !has_router(
-		       r, strchrnul(str_or(options_or_none(b->options)->routes, ""), ' '), true);
+	       !has_router(r, b->framework_id, b->task,
+		       strchrnul(str_or(options_or_none(b->options)->routes, ""), ' '), true);
+}
+
+struct definitions *vips_read_definitions(const struct vip_table *table)
+{
+	struct definitions *all = definitions_new();
+
+	for (const struct idle_routers *i = table->idle; i && i < table->idle + table->n_idle; i++)
+		definitions_add(all, i->framework_id, i->task, i->middlewares);
+	return all;
 }
 
 struct host_routes vips_routes(
@@ -252,15 +308,19 @@ struct host_routes vips_routes(
 			*ARRAY_ADD(vips, n) = (struct host_route){"", &table->vips[i]};
 	if (!n)
 		return r;
+	r.definitions = vips_read_definitions(table);
 	qsort(vips, n, sizeof(*vips), compare_routes);
 	for (size_t i = 0; i < n && kinds & VIPS_OF_HOST; i++)
 		take_files(&g, vips[i].vip);
 	for (size_t i = 0; i < n; i++)
 		take_tags(&g, vips[i].vip, kinds);
 	for (size_t i = 0; i < table->n_idle && kinds & VIPS_OF_TRAEFIK; i++)
-		claim(&g, table->idle[i].text, table->idle[i].framework_id, NULL, false);
+		claim(&g, table->idle[i].text, table->idle[i].framework_id, table->idle[i].task, NULL,
+			false);
+	if (has_router_for_all(&g))
+		reserve_others(&g, vips, n);
 	for (size_t i = 0; i < table->n_idle; i++)
-		if (has_router(&r, table->idle[i].text, false))
+		if (has_router(&r, table->idle[i].framework_id, table->idle[i].task, table->idle[i].text, false))
 			(void)strset_number(&r.guarded, table->idle[i].task);
 	for (size_t i = 0; i < g.n; i++)
 		if (g.claims[i].target && g.claims[i].router &&
@@ -280,8 +340,22 @@ void vips_routes_done(struct host_routes *r)
 	strset_done(&r->of_files);
 	strset_done(&r->guarded);
 	strset_done(&r->wanted);
+	definitions_free(r->definitions);
 	arena_free(r->arena);
 	free(r->list);
+}
+
+bool vips_close(const struct host_routes *r, const char *route, bool tls)
+{
+	const char *host = arena_strndup(r->arena, route, strcspn(route, "/"));
+	const char *key = wish_mark(r->arena, WISH_SERVES, host, tls, route + strlen(host));
+	const char *best = "";
+
+	for (size_t i = 0; i < r->n; i++)
+		if (str_starts_with(key, wish_key(r->list[i].route)) &&
+			strlen(wish_key(r->list[i].route)) > strlen(wish_key(best)))
+			best = r->list[i].route;
+	return wish_action_of(best) == WISH_CLOSES;
 }
 
 size_t vips_count_routed(size_t n, const struct vip_table_diff *diff)
@@ -299,21 +373,19 @@ bool vips_have_same_idle(const struct vip_table *a, const struct vip_table *b)
 {
 	for (size_t i = 0; a->n_idle == b->n_idle && i < a->n_idle; i++)
 		if (strcmp(a->idle[i].text, b->idle[i].text) != 0 ||
-			strcmp(a->idle[i].framework_id, b->idle[i].framework_id) != 0)
+			strcmp(a->idle[i].framework_id, b->idle[i].framework_id) != 0 ||
+			!str_equal(a->idle[i].middlewares, b->idle[i].middlewares))
 			return false;
 	return a->n_idle == b->n_idle;
 }
 
 unsigned int vips_are_published_by(const struct pool *p)
 {
-	unsigned int kinds = 0;
+	unsigned int kinds = pool_has_traefik(p) ? VIPS_OF_TRAEFIK : 0;
 
-	for (size_t i = 0; i < p->n_groups; i++) {
+	for (size_t i = 0; i < p->n_groups; i++)
 		if (labels_has_group(LABELS_HOST_GROUP, p->groups[i]))
 			kinds |= VIPS_OF_HOST;
-		if (labels_has_group(TRAEFIK_GROUP, p->groups[i]))
-			kinds |= VIPS_OF_TRAEFIK;
-	}
 	return kinds;
 }
 
@@ -329,11 +401,17 @@ char *vips_wish(const struct host_routes *r, size_t *at)
 {
 	const struct vip *vip = r->list[*at].vip;
 	AUTO_FREE const char **routes = NULL;
-	size_t n = 0;
+	AUTO_FREE struct wish_route *with_steps = NULL;
+	AUTO_JSON json_object *backend = NULL;
+	size_t n = 0, n_with_steps = 0;
 
-	for (; *at < r->n && r->list[*at].vip == vip; ++*at)
+	for (; *at < r->n && r->list[*at].vip == vip; ++*at) {
 		*ARRAY_ADD(routes, n) = r->list[*at].route;
-	return wish_write(routes, n, 0, NULL, NULL, false, NULL);
+		*ARRAY_ADD(with_steps, n_with_steps) =
+			(struct wish_route){r->list[*at].route, r->list[*at].steps};
+	}
+	wish_add_routers(&backend, with_steps, n);
+	return wish_write(routes, n, 0, NULL, NULL, false, backend);
 }
 
 char *vips_trim_wish(const struct host_routes *r, const char *wish)

@@ -9,6 +9,8 @@
 #include "agent/ingress/pool/pool.h"
 #include "agent/table/vip_table.h"
 
+struct definitions;
+
 /* Returns the TCP VIP that a pool's service names in `text`, or NULL. `text` is like "web:80" or "web.marathon:80", or
  * has a whole name or an address. A name in the services' `zone` is preferred to a task's, and IPv4 to IPv6. `table`
  * and `zone` may be NULL. */
@@ -34,16 +36,22 @@ struct host_routes {
 	struct strset guarded; /* The services that have a router which the pool may not publish. */
 	struct strset wanted;  /* The host names of the routers that the pool may publish. */
 	struct router_policy policy;
+	struct definitions *definitions;
 	size_t n;
 	struct host_route {
 		const char *route;
 		const struct vip *vip; /* The VIP whose wish lists the route; see vips_wish(). */
+		const char *steps;     /* As in struct wish_route. */
 	} *list;                       /* The routes of one VIP are next to each other. */
 };
 /* Finds the routes of a pool that serves these `kinds` of host names (VIPS_OF_*). `table` may be NULL. */
 struct host_routes vips_routes(
 	const struct vip_table *table, unsigned int kinds, const struct router_policy *policy);
 void vips_routes_done(struct host_routes *r);
+/* Returns the middlewares that the table's services define. The caller frees them before the table. */
+struct definitions *vips_read_definitions(const struct vip_table *table);
+/* Returns whether requests for a route of Traefik, such as "example.com/api", get no backend by this scheme. */
+bool vips_close(const struct host_routes *r, const char *route, bool tls);
 /* Returns whether a backend must get no requests, because the pool may publish none of the Traefik routers in its
  * labels. That holds even if it shares its VIP with a published backend. This is a callback for struct tasks_input;
  * `routes` is a struct host_routes. */

@@ -13,6 +13,7 @@
 #define N_TEXTS 5
 #define FIX 255
 #define CLOSES 254
+#define WAITS 253
 
 struct left_out left_out_of_table(const struct vip_table *t)
 {
@@ -62,6 +63,8 @@ size_t left_out_encode(const struct left_out *l, uint8_t *bytes, size_t max)
 		}
 		if (r->closes)
 			put_bytes(&w, (const uint8_t[1 + N_TEXTS]){CLOSES}, 1 + N_TEXTS);
+		if (r->waits)
+			put_bytes(&w, (const uint8_t[1 + N_TEXTS]){WAITS}, 1 + N_TEXTS);
 	}
 	return w.full ? n : w.n;
 }
@@ -109,6 +112,8 @@ struct left_out left_out_decode(const uint8_t *bytes, size_t n)
 			l.list[l.n - 1].fix = what.detail;
 		else if (!r.bad && reason == CLOSES && l.n)
 			l.list[l.n - 1].closes = true;
+		else if (!r.bad && reason == WAITS && l.n)
+			l.list[l.n - 1].waits = true;
 		known = !r.bad && reason < _REJECT_N;
 	}
 	return l;
@@ -129,12 +134,17 @@ static struct left_out get_of_table(const struct daemon *d)
 	return bytes ? left_out_decode(bytes, n) : (struct left_out){0};
 }
 
-struct left_out left_out_get(const struct daemon *d)
+struct left_out left_out_of_pool(const struct daemon *d, const struct pool *pool)
 {
 	struct left_out l = get_of_table(d);
 
-	left_out_add_routers(d, &l);
+	left_out_add_routers(d, pool, &l);
 	return l;
+}
+
+struct left_out left_out_get(const struct daemon *d)
+{
+	return left_out_of_pool(d, NULL);
 }
 
 void left_out_tell(struct daemon *d)

@@ -10,13 +10,14 @@
  *	[reason (1) task framework key value detail] * any
  *
  * An entry with the reason 255 has the fix of the one before it as its detail. An entry with the reason 254 says that the last
- * rejection has `closes`.
+ * rejection has `closes`, and one with 253 that it has `waits`.
  */
 #include "agent/table/vip_table.h"
 
 #define LEFT_OUT_DOCUMENT "left-out"
 
 struct daemon;
+struct pool;
 
 struct left_out {
 	bool known;
@@ -29,6 +30,8 @@ struct left_out {
 
 /* From this node's table, or the document of the publisher that it follows. */
 struct left_out left_out_get(const struct daemon *d);
+/* The same with the routers that this pool leaves out, whatever the others do. */
+struct left_out left_out_of_pool(const struct daemon *d, const struct pool *pool);
 void left_out_done(struct left_out *l);
 
 /* Brings this node's document up to date: it has one while it is the publisher. Cheap if nothing has changed. */

@@ -7,6 +7,7 @@
 #include "agent/base/loop.h"
 #include "agent/ingress/vips.h"
 #include "agent/inspect/daemon.h"
+#include "agent/traefik/definitions.h"
 #include "agent/traefik/traefik.h"
 
 /* Rejected Traefik routers are logged after this delay, so that one scan covers many changes of the VIP table. */
@@ -17,6 +18,7 @@ struct finder {
 	struct left_out *to;
 	size_t n_pools;
 	const struct pool *const *pools;
+	struct definitions *definitions;
 	/* These routers were listed already. A router repeats for each replica and address family of a service. */
 	struct strset seen;
 	size_t n;
@@ -24,18 +26,23 @@ struct finder {
 };
 
 /* Returns the policy by which to judge a Traefik router: that of the first pool that accepts the router, or else of
- * the last pool that serves Traefik routers at all. Without such a pool, returns the default policy. */
-static struct router_policy policy_for(const struct finder *f, const struct router *r)
+ * the last pool that serves Traefik routers at all. Without such a pool, returns the default policy. *r becomes the
+ * router as that pool has it. */
+static struct router_policy policy_for(
+	const struct finder *f, const char *owner, const char *task, struct router *r)
 {
 	struct router_policy policy = ROUTER_POLICY_DEFAULT;
+	const struct router told = *r;
 
 	for (size_t i = 0; i < f->n_pools; i++) {
-		if (!(vips_are_published_by(f->pools[i]) & VIPS_OF_TRAEFIK))
+		if (!pool_has_traefik(f->pools[i]) && f->pools[i]->routers.waits != ROUTERS_ALL_WAIT)
 			continue;
 		policy = f->pools[i]->routers;
+		*r = definitions_apply(f->definitions, owner, task, &told, &policy);
 		if (!router_judge(r, &policy).fault)
-			break;
+			return policy;
 	}
+	*r = definitions_apply(f->definitions, owner, task, &told, &policy);
 	return policy;
 }
 
@@ -50,43 +57,47 @@ static bool was_seen(struct finder *f, const char *task, const char *text)
 	return f->seen.n == before;
 }
 
-static void look_at(struct finder *f, const char *task, const char *text)
+static void look_at(struct finder *f, const char *owner, const char *task, const char *text)
 {
 	struct arena *arena = f->to->arena;
+	const char *address = strrchr(task, '@');
 	struct router r;
 
 	while (router_next(arena, &text, &r)) {
-		struct router_policy policy = policy_for(f, &r);
+		struct router_policy policy = policy_for(f, owner, task, &r);
 		struct rejection *why;
 
 		if (!router_judge(&r, &policy).fault ||
 			was_seen(f, task, router_format(arena, "", &r)))
 			continue;
 		why = ARRAY_ADD(f->found, f->n);
-		*why = router_explain(arena, &r, &policy);
+		*why = router_explain(arena, &r, &policy, address ? address + 1 : NULL);
 		why->task = task;
 		why->framework = f->d->config->services_zone;
 	}
 }
 
-void left_out_add_routers(const struct daemon *d, struct left_out *to)
+void left_out_add_routers(const struct daemon *d, const struct pool *only, struct left_out *to)
 {
 	const struct vip_table *t = d->intake.table;
-	struct finder f = {.d = d, .to = to};
+	struct finder f = {.d = d, .to = to, .n_pools = 1, .pools = &only};
 
 	if (!t)
 		return;
 	to->arena = arena_new();
 	strset_init(&f.seen, to->arena);
-	f.pools = selection_pools(d->selection, &f.n_pools);
+	if (!only)
+		f.pools = selection_pools(d->selection, &f.n_pools);
+	f.definitions = vips_read_definitions(t);
 	for (size_t i = 0; i < t->n_idle; i++)
-		look_at(&f, t->idle[i].task, t->idle[i].text);
+		look_at(&f, t->idle[i].framework_id, t->idle[i].task, t->idle[i].text);
 	for (const struct vip *v = t->vips; v && v < t->vips + t->n_vips; v++)
 		for (size_t k = 0; k < v->n_backends; k++) {
 			const char *routes = options_or_none(v->backends[k].options)->routes;
 
 			if (routes && strncmp(routes, TRAEFIK_GROUP, strlen(TRAEFIK_GROUP)) == 0)
-				look_at(&f, v->backends[k].task, routes + strlen(TRAEFIK_GROUP));
+				look_at(&f, v->backends[k].framework_id, v->backends[k].task,
+					routes + strlen(TRAEFIK_GROUP));
 		}
 	to->list = xrealloc(to->list, to->n + f.n + 1, sizeof(*to->list));
 	for (size_t i = 0; i < f.n; i++)
@@ -94,6 +105,7 @@ void left_out_add_routers(const struct daemon *d, struct left_out *to)
 	to->n_by_reason[REJECT_ROUTER] += f.n;
 	to->n_all += f.n;
 	strset_done(&f.seen);
+	definitions_free(f.definitions);
 	free(f.found);
 }
 
@@ -131,7 +143,7 @@ static int on_look(sd_event_source *s, uint64_t usec, void *userdata)
 		l->d->intake.table ? left_out_of_table(l->d->intake.table) : (struct left_out){0};
 	struct strset now;
 
-	left_out_add_routers(l->d, &all);
+	left_out_add_routers(l->d, NULL, &all);
 	strset_init(&now, arena_new());
 	for (const struct rejection *r = all.list; r && r < all.list + all.n; r++) {
 		const char *what;

@@ -7,8 +7,8 @@
  */
 #include "agent/inspect/left_out.h"
 
-/* Adds the rejected routers of services to `to`. */
-void left_out_add_routers(const struct daemon *d, struct left_out *to);
+/* Adds the rejected routers of services to `to`. If `only` is not NULL, the other pools do not count. */
+void left_out_add_routers(const struct daemon *d, const struct pool *only, struct left_out *to);
 
 /* A router_log logs each rejected router once. It does so on load balancers, on the node of the
  * router's service, and on nodes that read Mesos' documents. */

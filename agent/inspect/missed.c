@@ -11,6 +11,8 @@
 #include "agent/inspect/daemon.h"
 #include "agent/kernel/lingering.h"
 #include "agent/table/names.h"
+#include "agent/table/task_id.h"
+#include "agent/table/vip_label.h"
 
 #define MISSED_DOCUMENT "missed-names"
 #define FORGOTTEN_DOCUMENT "forgotten-names"
@@ -20,6 +22,12 @@
 #define LOOK_EVERY NSEC_PER_SEC
 #define LOOK_PER_NODE (5 * NSEC_PER_MSEC)
 #define LOOK_AT_LEAST (LINGERING_TIME / 2)
+
+/* A node keeps its own dismissal among the gone names, as this label before the name. Its time is when clients were last
+ * seen to ask. It ends after so many seconds without that, as when they have stopped, or the name is back for good. */
+#define DISMISSED "_dismissed."
+#define DISMISSED_KEPT 86400
+#define DISMISSED_RENEWED 600
 
 struct missed {
 	const struct daemon *d;
@@ -61,6 +69,12 @@ static void note_change(struct missed *m, struct gone_name line)
 	if (!m->unsaved)
 		m->unsaved = xopen_memstream(&m->changes, &m->n_changes);
 	put_line(m->unsaved, line);
+}
+
+static void add_name(struct missed *m, char *name, uint64_t wall)
+{
+	gone_names_add(m->names, name, wall, now_ns());
+	note_change(m, (struct gone_name){name, wall});
 }
 
 static void save(struct missed *m)
@@ -111,8 +125,7 @@ static void add_lingering(struct missed *m, const struct vip_table *table)
 		/* An older entry is from the loss of only one of the name's address families. */
 		if (gone_names_since(m->names, name) + 2 * LINGERING_TIME / NSEC_PER_SEC > wall)
 			continue;
-		gone_names_add(m->names, name, wall, now_ns());
-		note_change(m, (struct gone_name){name, wall});
+		add_name(m, name, wall);
 	}
 }
 
@@ -139,6 +152,51 @@ static bool may_resolve(const struct daemon *d, const char *name)
 	return !zone || (found && (found->v4.family || found->v6.family));
 }
 
+/* Returns false unless it is about a tag or label that asks for a name. */
+static bool name_of(const struct rejection *r, char name[static NAMES_MAX + 1])
+{
+	struct vip_label label;
+	const char *error;
+
+	return task_id_is_service(r->task) && strcmp(r->key, REJECT_KEY_TAG) == 0 &&
+	       vip_label_parse(r->value, &label, &error) == 0 && !label.address.family &&
+	       vip_label_name(r->value, label.n_name, r->framework, name, NAMES_MAX + 1, &error) == 0;
+}
+
+static void add_rejected(struct missed *m, const struct vip_table *table)
+{
+	char name[NAMES_MAX + 1];
+
+	for (size_t i = 0; i < table->n_rejections; i++)
+		if (name_of(&table->rejections[i], name) && !gone_names_since(m->names, name) &&
+			!may_resolve(m->d, name))
+			gone_names_add(m->names, name, wall_s(), now_ns());
+}
+
+const struct rejection *missed_find_cause(const struct daemon *d, const char *name)
+{
+	const struct vip_table *t = d->intake.table;
+	char asked[NAMES_MAX + 1];
+
+	for (size_t i = 0; t && i < t->n_rejections; i++)
+		if (name_of(&t->rejections[i], asked) && strcmp(asked, name) == 0)
+			return &t->rejections[i];
+	return NULL;
+}
+
+/* For a name that this node's clients ask for. It may set *to_renew, which the caller adds to the names and frees. */
+static bool stays_dismissed(const struct missed *m, struct gone_name name, char **to_renew)
+{
+	AUTO_FREE char *own = xasprintf(DISMISSED "%s", name.name);
+	uint64_t wall = wall_s(), last = gone_names_since(m->names, own);
+
+	if (last + DISMISSED_KEPT <= wall && !is_forgotten(m->d, name))
+		return false;
+	if (last + DISMISSED_RENEWED <= wall && !*to_renew)
+		*to_renew = STEAL(own);
+	return true;
+}
+
 /* vipd itself looks up the hosts of these URLs, and other problems say that they do not answer. */
 static bool is_host_of(char *const *urls, const char *name)
 {
@@ -156,13 +214,13 @@ static void tell_others(struct missed *m)
 {
 	const struct daemon *d = m->d;
 	const struct gone_name *g = NULL;
-	AUTO_FREE char *text = NULL;
+	AUTO_FREE char *text = NULL, *to_renew = NULL;
 	size_t n, n_names = 0;
 	FILE *f = xopen_memstream(&text, &n);
 	int r;
 
 	while (n_names < MISSED_MAX && (g = gone_names_next_asked(m->names, g, now_ns()))) {
-		if (may_resolve(d, g->name) || is_forgotten(d, *g) ||
+		if (may_resolve(d, g->name) || stays_dismissed(m, *g, &to_renew) ||
 			is_host_of(d->config->marathon, g->name) ||
 			is_host_of(d->config->masters, g->name))
 			continue;
@@ -170,6 +228,8 @@ static void tell_others(struct missed *m)
 		n_names++;
 	}
 	fclose(f);
+	if (to_renew)
+		add_name(m, to_renew, wall_s());
 	free(m->own);
 	m->own = STEAL(text);
 	r = facts_set(d->facts, MISSED_DOCUMENT, (const uint8_t *)m->own, n);
@@ -183,8 +243,10 @@ static int on_time(sd_event_source *s, uint64_t usec, void *userdata)
 	struct missed *m = userdata;
 	size_t n_nodes = liveness_count_all(cluster_liveness(m->d->cluster));
 
-	if (m->d->intake.table)
+	if (m->d->intake.table) {
 		add_lingering(m, m->d->intake.table);
+		add_rejected(m, m->d->intake.table);
+	}
 	gone_names_expire(m->names, wall_s());
 	save(m);
 	tell_others(m);

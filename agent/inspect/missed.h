@@ -6,7 +6,10 @@
  *
  * A node lists the names that its own clients miss in the document "missed-names". The cluster's document
  * "forgotten-names" has those that operators have dismissed. Both have lines "SINCE NAME", like the state file. A
- * dismissal holds for a name that has gone at SINCE or earlier, so it ends if the name comes back and goes again.
+ * dismissal holds for a name that has gone at SINCE or earlier. A node whose clients go on asking renews it for itself,
+ * so that it outlasts a short return of the name.
+ *
+ * A name that a wrong tag or label asks for counts as gone, too.
  */
 #include "agent/dns/gone_names.h"
 #include "agent/table/consumer.h"
@@ -28,6 +31,9 @@ void missed_take(void *missed, const struct table_change *change);
 typedef void (*missed_fn)(void *userdata, struct gone_name name, const struct ip_addr *host);
 /* Calls `each` for every missed name of every node. */
 void missed_each(const struct daemon *d, missed_fn each, void *userdata);
+
+/* Returns the rejection of a tag or label that asks for the name, or NULL. */
+const struct rejection *missed_find_cause(const struct daemon *d, const char *name);
 
 /* Returns the gone name that a person means by `text`, whether it is missed or not. The caller frees its `name`, which
  * is NULL if there is none. */

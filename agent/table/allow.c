@@ -184,6 +184,16 @@ enum allow_verdict allow_name(
 	return judge(a, who, NULL, name);
 }
 
+const char *allow_rule_against(
+	const struct allow *a, const struct allow_claimant *who, const char *zone)
+{
+	for (const struct rule *r = a ? a->rules : NULL; r && r < a->rules + a->n; r++)
+		if (r->pattern && !str_ends_with(r->pattern, zone) &&
+			!str_ends_with(r->pattern, ".marathon") && allow_name(a, who, r->pattern) == ALLOW_NO)
+			return r->text;
+	return NULL;
+}
+
 const char *allow_rule_of(const struct allow *a, const char *name)
 {
 	for (size_t i = 0; a && i < a->n; i++)

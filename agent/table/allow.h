@@ -40,5 +40,8 @@ enum allow_verdict allow_address(
 /* About a name, "redis.marathon". */
 enum allow_verdict allow_name(
 	const struct allow *a, const struct allow_claimant *who, const char *name);
+/* The first rule that may keep a host name from the claimant; NULL: none does. Names that end with `zone` are no host names. */
+const char *allow_rule_against(
+	const struct allow *a, const struct allow_claimant *who, const char *zone);
 /* The first rule that names it, as "folder /prod: db.*"; NULL: none does. */
 const char *allow_rule_of(const struct allow *a, const char *name);

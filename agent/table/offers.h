@@ -67,10 +67,12 @@ struct unreachable_task {
 	const char *framework_id, *task;
 };
 
-/* Routers of a service that lead to no backend. They keep other routers from serving their pages. */
+/* Routers of a service that lead to no backend. They keep other routers from serving their pages. Routes
+ * without a router are host names that the owner has. */
 struct idle_routers {
 	const char *task, *framework_id;
 	const char *text; /* as router_format() writes them */
+	const char *middlewares; /* that the service defines (traefik/definitions.h); NULL: none */
 };
 
 struct owners_basis;

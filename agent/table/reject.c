@@ -43,7 +43,9 @@ static void keep(struct reject_list *l, const struct rejection *r, const char *d
 	l->list[l->n++] =
 		(struct rejection){r->reason, keep_text(l, r->task), keep_text(l, r->framework),
 			keep_text(l, r->key), keep_text(l, r->value), keep_text(l, detail),
-			r->fix ? keep_text(l, r->fix) : NULL, r->closes};
+			r->fix ? keep_text(l, r->fix) : NULL, r->closes, r->waits,
+			r->taken ? arena_strdup(l->arena, r->taken) : NULL, r->lacking,
+			r->routes ? arena_strdup(l->arena, r->routes) : NULL};
 }
 
 void reject_add(struct reject_list *l, const struct rejection *what, const char *format, ...)

@@ -41,6 +41,13 @@ struct rejection {
 	const char *detail; /* a sentence for people: "port 99999 is out of range" */
 	const char *fix;    /* what to do; NULL: it follows from the reason */
 	bool closes;        /* It is a public router, so a host is down unless others serve it. */
+	bool waits;         /* The next update of the pool publishes this router. */
+	/* The remaining fields are only for services. */
+	const char *taken; /* Another owner has this name or address. Otherwise it is NULL. */
+	/* The router is fine, but lacks a port or a frontend. These are its bits ROUTER_HTTP and ROUTER_HTTPS. */
+	unsigned int lacking;
+	/* The label vipd.host has no effect because of this: "GROUP a.com/ b.com/". Otherwise it is NULL. */
+	const char *routes;
 };
 
 /* At most this many rejections are kept with their texts; all are counted. */

@@ -12,6 +12,7 @@
 
 #define BOTH (ROUTER_HTTP | ROUTER_HTTPS)
 #define ON_TRAEFIK "or leave this router to Traefik"
+#define IGNORE "add it to the pool's traefikIgnoredMiddlewares"
 #define PORT_LABEL "traefik.http.services.NAME.loadbalancer.server.port"
 
 static const struct {
@@ -22,7 +23,7 @@ static const struct {
 } faults[_ROUTER_FAULT_N] = {
 	[ROUTER_OK] = {"", "", ""},
 	[ROUTER_RULE] = {"rule", "has %s, which vipd cannot follow",
-		"use only Host(`NAME`) and PathPrefix(`/PATH`), with && and ||, " ON_TRAEFIK},
+		"use only Host, Path and PathPrefix, with && and ||, " ON_TRAEFIK},
 	[ROUTER_CONDITION] = {"condition", "has %s, which vipd cannot follow",
 		"give these clients a host name or a path of their own, " ON_TRAEFIK},
 	[ROUTER_NO_RULE] = {"no-rule", "is missing",
@@ -35,7 +36,7 @@ static const struct {
 	[ROUTER_VALUE] = {"value", "has a value that is not %s", "correct the value"},
 	[ROUTER_TWICE] = {"twice", "is there twice, with different values", "remove one of them"},
 	[ROUTER_RESTRICTS] = {"restricts",
-		"names %s, which restricts access; vipd runs no middleware",
+		"names %s, which restricts access, and vipd cannot do that",
 		"serve it by a pool's own backend with auth or allow, " ON_TRAEFIK},
 	[ROUTER_UNUSED_GUARD] = {"unused",
 		"restricts access, and none of these routers uses it, so an entry point may",
@@ -61,21 +62,36 @@ static const struct {
 		"name the port as the container knows it, and publish it with -p or `ports`"},
 	[ROUTER_PORT_ADDRESS] = {"address", "leads to a port that is open only at %s",
 		"open the port at all addresses, or at vipd's node_address"},
+	[ROUTER_UNUSABLE] = {"unusable", "is of a service that has a wrong label of vipd",
+		"correct that label; vipctl doctor names it"},
 	[ROUTER_ENTRY_POINT] = {"entry-point", "names %s, which may not be public",
 		"if it is public, add it to the pool's traefikEntryPoints"},
 	[ROUTER_TLS_ON_PLAIN] = {"tls",
 		"names only %s, which is for plain HTTP, but the router has tls",
 		"add the entry point websecure, or remove the router's labels for tls"},
 	[ROUTER_MIDDLEWARE] = {"middleware",
-		"names %s, which may restrict access or change requests; vipd runs no middleware",
-		"look up its kind. Only if it has no password or list of networks, and neither "
-		"redirects nor rewrites, add it to the pool's traefikIgnoredMiddlewares"},
+		"names %s, which may restrict access or change requests, and vipd does not run it",
+		"if the pages are safe and work without it, " IGNORE},
 	[ROUTER_NO_HTTPS] = {"no-https", "allows only HTTPS, and the pool has no frontend for that",
 		"give the pool a frontend with the protocol HTTPS, or trustedProxies"},
 	[ROUTER_REDIRECTS_AWAY] = {"redirects-away",
 		"redirects to HTTPS, and the pool has no frontend for that; only requests with "
 		"X-Forwarded-Proto: https are served",
 		"give the pool a frontend with the protocol HTTPS, or trustedProxies"},
+	[ROUTER_UNDEFINED] = {"undefined",
+		"names %s, which may restrict access; no running service defines it by labels",
+		"define it by labels, and name it without @file. Or, if it has no password or list "
+		"of networks, " IGNORE},
+	[ROUTER_DISPUTED] = {"disputed", "is defined by several services in different ways",
+		"give these middlewares different names"},
+	[ROUTER_EXPRESSION] = {"expression", "has %s",
+		"begin the expression with ^, and write [^/]+ for a part of the URL"},
+	[ROUTER_DEFAULT_BACKEND] = {"default-backend",
+		"names no host, and the pool's defaultBackend has all names that nobody else has",
+		"add Host(`NAME`) to the rule, or remove the defaultBackend"},
+	[ROUTER_WAITS] = {"waits",
+		"waits for an update of the pool, because vipd 0.11.0 has left the router out",
+		"if everybody may see its pages: vipctl pool show POOL | vipctl pool update -"},
 };
 
 /* ---- lists of names ---- */
@@ -118,6 +134,11 @@ static bool is_ignored(const struct router_policy *policy, const char *name, int
 	return false;
 }
 
+bool router_ignores(const struct router_policy *policy, const char *middleware)
+{
+	return is_ignored(policy, middleware, (int)strlen(middleware));
+}
+
 /* Returns a Traefik router's first middleware that `policy` does not list as safe to ignore, or NULL if there is none.
  * The result points into a list, so the name ends at the next comma. */
 static const char *find_middleware(const struct router *r, const struct router_policy *policy)
@@ -148,25 +169,30 @@ static unsigned int schemes_of(const struct router *r, const struct router_polic
 	return schemes;
 }
 
-struct router_verdict router_judge(const struct router *r, const struct router_policy *policy)
+/* Such a fault concerns only one task or container; another replica may still serve the router. */
+static bool is_of_port(enum router_fault fault)
+{
+	return fault >= ROUTER_NO_PORT && fault < ROUTER_ENTRY_POINT;
+}
+
+/* Judges the router as if it had this fault. */
+static struct router_verdict judge(
+	const struct router *r, enum router_fault fault, const struct router_policy *policy)
 {
 	unsigned int reached = schemes_of(r, policy);
-	/* A port fault concerns only one task or container; another replica may still serve the router. */
-	bool lacks_port = r->fault >= ROUTER_NO_PORT;
-	bool is_faulty = r->fault && !lacks_port,
-	     is_guarded = is_faulty || find_middleware(r, policy);
+	bool lacks_port = is_of_port(fault);
+	bool is_faulty = fault && !lacks_port, is_guarded = is_faulty || find_middleware(r, policy);
 	/* An entry point with an unknown name may be public. So a router there that may restrict access still claims
 	 * its routes for HTTP and HTTPS, and a more general router cannot serve them unprotected. */
 	unsigned int schemes = !reached && is_guarded ? BOTH : reached;
-	struct router_verdict v = {r->tls ? schemes & ROUTER_HTTPS : schemes, r->fault,
+	struct router_verdict v = {r->tls ? schemes & ROUTER_HTTPS : schemes, fault,
 		!reached || (lacks_port && !is_guarded)};
 
 	/* Traefik gives requests without the condition to the other routers, so this one protects nothing. But a router
 	 * for HTTPS alone may, if the entry point redirects all HTTP. So that one counts where no other has HTTPS. */
-	if (r->fault == ROUTER_CONDITION && !find_middleware(r, policy))
+	if (fault == ROUTER_CONDITION && !find_middleware(r, policy))
 		return (struct router_verdict){
-			reached && v.schemes == ROUTER_HTTPS ? ROUTER_HTTPS : 0, r->fault, true,
-			true};
+			reached && v.schemes == ROUTER_HTTPS ? ROUTER_HTTPS : 0, fault, true, true};
 	if (is_faulty)
 		return v;
 	if (!reached || !v.schemes)
@@ -180,9 +206,55 @@ struct router_verdict router_judge(const struct router *r, const struct router_p
 	return v;
 }
 
+static bool is_for_all_hosts(const struct router *r)
+{
+	for (size_t i = 0; i < r->n_routes; i++)
+		if (str_starts_with(r->routes[i], ROUTER_ALL_HOSTS "/"))
+			return true;
+	return false;
+}
+
+struct router_verdict router_judge(const struct router *r, const struct router_policy *policy)
+{
+	struct router_verdict v = judge(r, r->fault, policy), waiting;
+
+	if (router_is_open(v) && policy->has_default_backend && is_for_all_hosts(r) &&
+		!router_only_redirects(r))
+		v = judge(r, ROUTER_DEFAULT_BACKEND, policy);
+	if (policy->waits != ROUTERS_ALL_WAIT && !(policy->waits && r->is_recent))
+		return v;
+	/* It closes what it has closed in 0.11.0. */
+	waiting = judge(r, ROUTER_WAITS, policy);
+	waiting.fault = router_is_open(v) ? ROUTER_WAITS : v.fault;
+	return waiting;
+}
+
+void router_settle(struct arena *arena, struct router *r, const struct router_policy *policy)
+{
+	const char **all = r->routes;
+	size_t n = r->n_routes;
+	bool is_open;
+
+	/* Traefik ignores the old router. */
+	if (r->fault == ROUTER_OUTDATED && strcmp(r->name, ROUTER_OF_VERSION_1) == 0 && !policy->waits)
+		*r = ROUTER_NAMED(r->name);
+	if (!r->is_recent)
+		return;
+	/* Only another service's labels have shown that it needs no port. */
+	if (is_of_port(r->fault) && router_only_redirects(r))
+		r->fault = ROUTER_OK;
+	is_open = router_is_open(router_judge(r, policy));
+	r->routes = arena_array(arena, n, sizeof(*all));
+	r->n_routes = 0;
+	for (size_t i = 0; i < n; i++)
+		if (is_open ? i + 1 == n || !str_ends_with(all[i + 1], ROUTER_PATH_END)
+			    : !str_ends_with(all[i], ROUTER_PATH_END))
+			r->routes[r->n_routes++] = all[i];
+}
+
 bool router_is_public(const struct router *r)
 {
-	return router_judge(r, &ROUTER_POLICY_DEFAULT).fault == ROUTER_OK;
+	return !r->is_recent && router_judge(r, &ROUTER_POLICY_DEFAULT).fault == ROUTER_OK;
 }
 
 bool router_only_redirects(const struct router *r)
@@ -209,42 +281,71 @@ static const char *printable(struct arena *arena, const char *text)
 	return copy;
 }
 
-struct rejection router_explain(
-	struct arena *arena, const struct router *r, const struct router_policy *policy)
+/* Returns the fault of the verdict, with the label and the name or value that cause it. */
+static struct router_flaw find_flaw(struct arena *arena, const struct router *r,
+	enum router_fault fault, const struct router_policy *policy)
 {
-	const struct router_verdict v = router_judge(r, policy);
-	enum router_fault fault = v.fault;
-	const char *label = r->label, *about = r->about, *why = faults[fault].why;
-	const char *gap = strstr(why, "%s"), *routes = "";
+	struct router_flaw f = {fault, r->label, r->about};
+	const char *key = "rule";
 
 	if (fault == ROUTER_MIDDLEWARE) {
-		label = label_of(arena, r, "middlewares");
-		about = find_middleware(r, policy);
-		about = arena_strndup(arena, about, strcspn(about, ","));
-	} else if (fault == ROUTER_REDIRECTS_AWAY) {
-		label = label_of(arena, r, "middlewares");
+		const char *name = find_middleware(r, policy);
+
+		f = r->flaw.fault ? r->flaw
+				  : (struct router_flaw){
+					    fault, "", arena_strndup(arena, name, strcspn(name, ","))};
+		key = "middlewares";
 	} else if (fault >= ROUTER_ENTRY_POINT) {
-		label = label_of(
-			arena, r, fault == ROUTER_NO_HTTPS && r->tls ? "tls" : "entrypoints");
-		about = r->entry_points;
-	} else if (!*label) {
-		label = label_of(arena, r, "rule");
+		f = (struct router_flaw){fault, "", r->entry_points};
+		if (fault == ROUTER_REDIRECTS_AWAY)
+			key = "middlewares";
+		else if (fault < ROUTER_REDIRECTS_AWAY)
+			key = fault == ROUTER_NO_HTTPS && r->tls ? "tls" : "entrypoints";
 	}
+	f.label = *f.label ? f.label : label_of(arena, r, key);
+	return f;
+}
+
+static const char *fix_of(struct arena *arena, struct router_flaw f, const char *address)
+{
+	if (f.fault == ROUTER_NOT_PUBLISHED && address && !strchr(address, ':'))
+		return printable(arena,
+			arena_printf(arena,
+				"add this line to the service in Compose: ports: [\"%s::%s\"]; "
+				"or use docker run -p %s::%s",
+				address, f.about, address, f.about));
+	if (f.fault == ROUTER_PORT_ADDRESS && address && !strchr(address, ':'))
+		return printable(arena, arena_printf(arena, "in `ports` or -p, write %s in place of %s",
+						address, f.about));
+	return faults[f.fault].fix;
+}
+
+struct rejection router_explain(struct arena *arena, const struct router *r,
+	const struct router_policy *policy, const char *address)
+{
+	const struct router_verdict v = router_judge(r, policy);
+	const struct router_flaw f = find_flaw(arena, r, v.fault, policy);
+	const char *why = faults[f.fault].why, *gap = strstr(why, "%s"), *routes = "";
+	/* The labels are fine, and visitors fail for a lack that nobody has meant. */
+	unsigned int lacking = is_of_port(v.fault) || v.fault == ROUTER_NO_HTTPS ? v.schemes : 0;
+
 	if (gap)
-		why = arena_printf(arena, "%.*s%.60s%s", (int)(gap - why), why, about, gap + 2);
+		why = arena_printf(arena, "%.*s%.60s%s", (int)(gap - why), why, f.about, gap + 2);
 	for (size_t i = 0; i < r->n_routes; i++)
 		routes = arena_printf(arena, "%s%s%s", routes, i ? " " : "", r->routes[i]);
 	return (struct rejection){.reason = REJECT_ROUTER,
-		.key = printable(arena, label),
-		.value = r->n_routes || (fault != ROUTER_RULE && fault != ROUTER_CONDITION)
+		.key = printable(arena, f.label),
+		.value = r->n_routes || (v.fault != ROUTER_RULE && v.fault != ROUTER_CONDITION)
 				 ? routes
 				 : ROUTER_ANY_HOST,
 		.detail = printable(
 			arena, arena_printf(arena, "router %.60s is left out: this label %s",
 				       r->name, why)),
-		.fix = faults[fault].fix,
+		.fix = fix_of(arena, f, address),
 		.closes = v.yields ? schemes_of(r, policy) != 0
-				   : v.schemes && !v.is_weak && !router_is_open(v)};
+				   : lacking || (v.schemes && !v.is_weak && !router_is_open(v)),
+		.lacking = lacking,
+		.waits = v.fault == ROUTER_WAITS};
 }
 
 /* ---- the text that nodes exchange ---- */
@@ -267,8 +368,9 @@ const char *router_format(struct arena *arena, const char *text, const struct ro
 {
 	const char *own = add_word(arena, "", "router", r->name);
 
-	own = arena_printf(arena, "%s priority=%" PRId64 "%s%s", own, r->priority,
-		r->tls ? " tls" : "", r->redirects ? " redirects" : "");
+	own = arena_printf(arena, "%s priority=%" PRId64 "%s%s%s", own, r->priority,
+		r->tls ? " tls" : "", r->redirects ? " redirects" : "",
+		r->is_recent ? " recent" : "");
 	own = add_word(arena, own, "on", r->entry_points);
 	own = add_word(arena, own, "with", r->middlewares);
 	own = add_word(arena, own, "fault", faults[r->fault].word);
@@ -294,9 +396,12 @@ static bool take_word(struct router *r, char *word)
 	const char *key = strsep(&value, "=");
 
 	if (!value) {
-		r->tls |= strcmp(key, "tls") == 0;
-		r->redirects |= strcmp(key, "redirects") == 0;
-		return strcmp(key, "tls") == 0 || strcmp(key, "redirects") == 0;
+		bool *flag = strcmp(key, "tls") == 0         ? &r->tls
+			     : strcmp(key, "redirects") == 0 ? &r->redirects
+			     : strcmp(key, "recent") == 0    ? &r->is_recent
+							     : NULL;
+
+		return flag && (*flag = true);
 	}
 	if (strcmp(key, "router") == 0)
 		r->name = *value ? value : "?";
@@ -328,12 +433,8 @@ bool router_next(struct arena *arena, const char **text, struct router *ret)
 
 	for (size_t i = 0; i < n; i++)
 		n_words += words[i] == ' ';
-	*ret = (struct router){.name = "",
-		.entry_points = "",
-		.middlewares = "",
-		.label = "",
-		.about = "",
-		.routes = arena_array(arena, n_words, sizeof(char *))};
+	*ret = ROUTER_NAMED("");
+	ret->routes = arena_array(arena, n_words, sizeof(char *));
 	for (char *word = strtok_r(words, " ", &save); word; word = strtok_r(NULL, " ", &save))
 		if (strchr(word, '/'))
 			ret->routes[ret->n_routes++] = word;

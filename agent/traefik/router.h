@@ -8,7 +8,7 @@
  *	router=admin priority=48 fault=restricts label=traefik.http.routers.admin.middlewares about=staff shop.example.com/admin
  *
  * A router that a pool may not publish is "left out". That also happens if it has a word that only a later release
- * knows. Pure.
+ * knows. The word "recent" marks a router that 0.11.0 has left out, and so its nodes still do. Pure.
  *
  * A pool is one of vipd's HAProxy load balancers. It publishes a router by serving its routes to outside clients.
  */
@@ -19,6 +19,15 @@
 
 /* The labels of Traefik 1 give their router no name, so vipd uses this one. */
 #define ROUTER_OF_VERSION_1 "(frontend)"
+
+/* Traefik's service that only answers with the status 418. A router that names it has this as its last middleware. */
+#define ROUTER_NO_SERVICE "noop@internal"
+/* The host of a route that is for all names. */
+#define ROUTER_ALL_HOSTS "*"
+/* A route for exactly one path ends with this, and so does each request's path when it is looked up. No path has two
+ * slashes in a row then. Before such a route stands the same one without this ending, which counts instead if the router
+ * is left out (router_settle()). */
+#define ROUTER_PATH_END "%//"
 
 /* Why a router is left out. */
 enum router_fault {
@@ -45,13 +54,25 @@ enum router_fault {
 	ROUTER_WHICH_PORT,
 	ROUTER_NOT_PUBLISHED,
 	ROUTER_PORT_ADDRESS,
-	/* The faults from here on depend on the pool's struct router_policy. */
+	ROUTER_UNUSABLE,
+	/* The faults from here on depend on the pool's struct router_policy, or on other services. */
 	ROUTER_ENTRY_POINT,
 	ROUTER_TLS_ON_PLAIN,
 	ROUTER_MIDDLEWARE,
 	ROUTER_NO_HTTPS,
 	ROUTER_REDIRECTS_AWAY,
+	ROUTER_UNDEFINED,
+	ROUTER_DISPUTED,
+	ROUTER_EXPRESSION,
+	ROUTER_DEFAULT_BACKEND,
+	ROUTER_WAITS,
 	_ROUTER_FAULT_N,
+};
+
+/* A fault with its `label` and `about`, as in struct router. */
+struct router_flaw {
+	enum router_fault fault;
+	const char *label, *about;
 };
 
 struct router {
@@ -71,9 +92,17 @@ struct router {
 	 * host can be a pattern (traefik_rule.h). */
 	size_t n_routes;
 	const char **routes;
+	bool is_recent; /* 0.11.0 has left it out. */
+	/* definitions_apply() sets these two. `steps` is a JSON array with the definitions (middleware.h) that the router's
+	 * requests pass, or NULL. `flaw` says why `middlewares` still has names. */
+	const char *steps;
+	struct router_flaw flaw;
 };
 
-/* Returns whether a pool with the default policy publishes the router, by HTTP, HTTPS or both. */
+#define ROUTER_NAMED(text) \
+	((struct router){.name = (text), .entry_points = "", .middlewares = "", .label = "", .about = ""})
+
+/* Returns whether every pool with HTTPS publishes the router, without knowing any middleware. */
 bool router_is_public(const struct router *r);
 /* Returns whether the router answers every request with a redirect, and so needs no backend. */
 bool router_only_redirects(const struct router *r);
@@ -93,6 +122,10 @@ struct router_policy {
 	bool is_behind_tls;
 	/* A frontend takes the PROXY protocol, so a load balancer in front may have ended TLS. */
 	bool takes_proxy_protocol;
+	bool has_default_backend; /* So no host name is left for a router that names none. */
+	/* Nobody has updated the pool since 0.11.0. It leaves out the routers that this release has left out, because a team
+	 * may rely on that. It leaves out all if it spells the group in another way than "traefik". */
+	enum { ROUTERS_NONE_WAIT, ROUTERS_RECENT_WAIT, ROUTERS_ALL_WAIT } waits;
 };
 #define ROUTER_POLICY_DEFAULT ((struct router_policy){"", "", true})
 
@@ -109,6 +142,10 @@ struct router_verdict {
 	bool yields;
 };
 struct router_verdict router_judge(const struct router *r, const struct router_policy *policy);
+/* Returns whether the pool does without this middleware. */
+bool router_ignores(const struct router_policy *policy, const char *middleware);
+/* Leaves those of the router's routes that count in a pool with this policy. */
+void router_settle(struct arena *arena, struct router *r, const struct router_policy *policy);
 
 /* Returns whether everybody may see the router's pages, even if the pool lacks the HTTPS frontend to serve them. */
 static inline bool router_is_open(struct router_verdict v)
@@ -120,6 +157,6 @@ static inline bool router_is_open(struct router_verdict v)
 /* Stands for the routes of a router whose hosts are not known. */
 #define ROUTER_ANY_HOST "?"
 /* Returns why a pool leaves the router out. The caller fills in the task and the framework. The rejection's `value` has
- * the router's routes, or ROUTER_ANY_HOST. */
-struct rejection router_explain(
-	struct arena *arena, const struct router *r, const struct router_policy *policy);
+ * the router's routes, or ROUTER_ANY_HOST. `address` is that of the router's node, or NULL. */
+struct rejection router_explain(struct arena *arena, const struct router *r,
+	const struct router_policy *policy, const char *address);

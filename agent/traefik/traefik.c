@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * Reads routers from Traefik's labels as Traefik does. A label's key is case-insensitive, including the names in it,
- * except for the leading "traefik". A value that refers to a name must match its case. One unknown key makes Traefik
- * drop all routers of a container, and vipd does the same.
+ * except for the leading "traefik". A value that refers to a name must match its case. Traefik reads only the keys
+ * with certain beginnings (is_read()). One unknown key among these makes it drop all that a container defines, and vipd
+ * does the same.
  */
 #include "agent/traefik/traefik.h"
 
@@ -12,8 +13,11 @@
 #include <strings.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/items.h"
 #include "agent/base/strset.h"
 #include "agent/base/util.h"
+#include "agent/traefik/definitions.h"
+#include "agent/traefik/middleware.h"
 #include "agent/traefik/traefik_rule.h"
 
 /* These limits apply to one task or container. They bound the work, because each router scans all labels several
@@ -23,6 +27,7 @@
 #define NAMES_MAX 32 /* A router may list this many entry points, and as many middlewares. */
 #define ROUTES_BYTES_MAX 4000
 #define CHAIN_BYTES_MAX 200
+#define DEFINITIONS_BYTES_MAX 8000
 #define PREFIX "traefik."
 #define SERVER "loadbalancer.server."
 
@@ -106,18 +111,7 @@ static const struct key {
 	{SERVICE, "loadbalancer.serverstransport", NEVER},
 	{SERVICE, "middlewares", NEVER},
 
-	{MIDDLEWARE, "compress", "true"},
-	{MIDDLEWARE, "compress.??cludedcontenttypes"},
-	{MIDDLEWARE, "compress.minresponsebodybytes"},
-	{MIDDLEWARE, "compress.encodings"},
-	{MIDDLEWARE, "compress.defaultencoding"},
-	{MIDDLEWARE, "retry.attempts"},
-	{MIDDLEWARE, "retry.initialinterval"},
-	{MIDDLEWARE, "redirectscheme.scheme", "https"},
-	{MIDDLEWARE, "redirectscheme.port", "443"},
-	{MIDDLEWARE, "redirectscheme.permanent"},
-	{MIDDLEWARE, "?*", NEVER},
-
+	{MIDDLEWARE, "?*"}, /* See middleware.c. */
 	{NOT_HTTP, "*"},
 };
 
@@ -140,6 +134,7 @@ struct reading {
 	const struct traefik_input *in;
 	size_t n;
 	struct entry *entries;
+	json_object *definitions; /* The middlewares by their names. */
 };
 
 /* NOLINTNEXTLINE(bugprone-macro-parentheses): the first argument is declared */
@@ -163,6 +158,11 @@ bool traefik_is_of_router(const char *key)
 	       strcasecmp(key, PREFIX "frontend.rule") == 0;
 }
 
+bool traefik_is_of_middleware(const char *key)
+{
+	return begins(key, PREFIX "http.middlewares.");
+}
+
 bool traefik_is_port(const char *key)
 {
 	return strcasecmp(key, PREFIX "port") == 0 ||
@@ -175,7 +175,7 @@ bool traefik_restricts(const char *key, const char *value)
 
 	if (fnmatch(PREFIX "*.middlewares", key, FNM_CASEFOLD) == 0)
 		return strchr(value, '@') != NULL;
-	if (begins(key, PREFIX "http.middlewares."))
+	if (traefik_is_of_middleware(key))
 		key = strchrnul(key + strlen(PREFIX "http.middlewares."), '.');
 	else if (!begins(key, PREFIX "frontend."))
 		return false;
@@ -222,6 +222,20 @@ static struct entry take_apart(struct arena *arena, const struct task_label *lab
 	if ((sections[i].has_name && !*e.name) || strncmp(label->key, PREFIX, strlen(PREFIX)) != 0)
 		e.fault = ROUTER_UNKNOWN;
 	return e;
+}
+
+/* Returns whether Traefik 2 and 3 read the label. A password or a list of networks for Traefik 1 counts, too, because that
+ * version may be the one that runs. */
+static bool is_read(const struct reading *g, const struct entry *e)
+{
+	static const char *const beginnings[] = {"http", "tcp", "udp", "tls.stores.default", "enable"};
+	const char *rest = e->label->key + strlen(PREFIX);
+
+	for (size_t i = 0; i < ARRAY_SIZE(beginnings); i++)
+		if (begins(rest, beginnings[i]))
+			return true;
+	return (begins(rest, g->in->provider) && rest[strlen(g->in->provider)] == '.') ||
+	       strcasestr(rest, "frontend.auth.") || strcasestr(rest, "frontend.whitelist");
 }
 
 static bool is_of(const struct entry *e, enum section section, const char *name)
@@ -333,23 +347,24 @@ static bool restricts(const struct reading *g, const char *name)
 	return found;
 }
 
-static void take_middleware(
-	const struct reading *g, struct router *r, const char *label, const char *name)
+/* Those that only redirect to HTTPS, or that vipd does without, are settled here. The pool looks the others up. */
+static void take_middleware(const struct reading *g, struct traefik_router *t, const char *label,
+	const char *name, bool *changes_url)
 {
-	bool harmless = is_defined(g, MIDDLEWARE, name), redirects = false;
+	const struct middleware m =
+		middleware_read(g->arena, json_object_object_get(g->definitions, name));
+	enum middleware_kind kind = m.flaw.fault ? MIDDLEWARE_UNKNOWN : m.kind;
+	struct router *r = &t->router;
 
-	FOR_ENTRIES (e, g) {
-		if (!is_of(e, MIDDLEWARE, name))
-			continue;
-		harmless &= !e->fault;
-		redirects |= begins(e->key, "redirectscheme");
-	}
 	if (restricts(g, name))
 		traefik_refuse(r, ROUTER_RESTRICTS, label, name);
-	if (harmless && (!redirects || find(g, MIDDLEWARE, name, "redirectscheme.scheme")))
-		r->redirects |= redirects;
-	else
+	*changes_url |= kind >= MIDDLEWARE_CHAIN;
+	if (kind == MIDDLEWARE_TO_HTTPS && !*changes_url)
+		r->redirects = true;
+	else if (kind != MIDDLEWARE_IDLE)
 		r->middlewares = add_name(g, r->middlewares, name);
+	if (kind == MIDDLEWARE_UNKNOWN || kind == MIDDLEWARE_CHAIN)
+		t->guards = add_name(g, t->guards, name);
 }
 
 /* Returns the name of the Traefik service that the labels define, or NULL if they define none. If they define
@@ -377,6 +392,20 @@ static void take_port(struct traefik_router *t, const struct entry *e, const cha
 	}
 }
 
+/* Traefik's own service that answers nothing is for routers that redirect. Their rules run in a backend of HAProxy, so
+ * such a router borrows a port. Whatever is not redirected must not get there. */
+static bool take_no_service(const struct reading *g, struct traefik_router *t, const char *name)
+{
+	if (!str_equal(name, ROUTER_NO_SERVICE) || !*t->router.middlewares)
+		return false;
+	t->router.is_recent = true;
+	t->router.middlewares = add_name(g, t->router.middlewares, ROUTER_NO_SERVICE);
+	FOR_ENTRIES (e, g)
+		if (e->section == SERVICE && strcmp(e->key, SERVER "port") == 0)
+			take_port(t, e, NULL);
+	return true;
+}
+
 static void take_service(const struct reading *g, struct traefik_router *t)
 {
 	struct router *r = &t->router, unused = {.name = ""};
@@ -384,6 +413,8 @@ static void take_service(const struct reading *g, struct traefik_router *t)
 	char *list = *value_of(said) ? arena_strdup(g->arena, value_of(said)) : NULL;
 	const char *name = list ? next_name(g, &list) : find_only_service(g, r);
 
+	if (!list && take_no_service(g, t, name))
+		return;
 	if (*value_of(said) && (list || !is_defined(g, SERVICE, name)) &&
 		(find_only_service(g, &unused) || strcmp(name, str_or(g->in->service, "")) != 0))
 		traefik_refuse(r, ROUTER_SERVICE, said->label->key, name);
@@ -446,6 +477,9 @@ static struct traefik_rule take_rule(
 	/* A conditional router gets its fault last, in read_routers(), because any other fault closes its routes. */
 	if (rule.inexact && !rule.is_conditional)
 		traefik_refuse(r, ROUTER_RULE, e->label->key, rule.inexact);
+	if (!rule.inexact && rule.lacks_host && g->in->needs_hosts)
+		traefik_refuse(r, ROUTER_RULE, e->label->key, "a path without a Host");
+	r->is_recent |= rule.is_recent;
 	return rule;
 }
 
@@ -456,13 +490,11 @@ static struct traefik_rule read_router(
 	const struct entry *with = find(g, first->section, first->name, "middlewares");
 	const struct entry *index = find(g, TOP, "", "portindex");
 	struct traefik_rule rule;
+	bool changes_url = false;
 	const char *name;
 
-	*r = (struct router){.name = first->section == FRONTEND ? ROUTER_OF_VERSION_1 : first->name,
-		.entry_points = "",
-		.middlewares = "",
-		.label = "",
-		.about = ""};
+	*r = ROUTER_NAMED(first->section == FRONTEND ? ROUTER_OF_VERSION_1 : first->name);
+	t->guards = "";
 	if (first->section == NOT_HTTP) {
 		traefik_refuse(r, ROUTER_NOT_HTTP, first->label->key, "");
 		return (struct traefik_rule){0};
@@ -473,7 +505,7 @@ static struct traefik_rule read_router(
 		(name = next_name(g, &list));)
 		r->entry_points = add_name(g, r->entry_points, name);
 	for (char *list = list_of(g, r, with); (name = next_name(g, &list));)
-		take_middleware(g, r, with->label->key, name);
+		take_middleware(g, t, with->label->key, name, &changes_url);
 	r->redirects |= first->section == FRONTEND && find(g, FRONTEND, "", "redirect.entrypoint");
 	t->has_priority = *value_of(find(g, first->section, first->name, "priority"));
 	r->tls = has_tls(g, first->name);
@@ -487,14 +519,23 @@ static struct traefik_rule read_router(
 
 /* ---- all routers ---- */
 
+static bool spoils_all(const struct entry *e)
+{
+	return e->fault && (e->fault == ROUTER_UNKNOWN || e->section == TOP || e->section == FRONTEND);
+}
+
 /* Refuses the router for faults outside its own labels: a mix of Traefik 1 with later versions, an unknown or faulty
  * global label, or a restricting middleware that no router uses. */
 static void take_common_faults(const struct reading *g, struct router *r, bool has_versions)
 {
-	if (has_versions && strcmp(r->name, ROUTER_OF_VERSION_1) == 0)
+	if (has_versions && strcmp(r->name, ROUTER_OF_VERSION_1) == 0) {
+		r->fault = ROUTER_OK;
 		traefik_refuse(r, ROUTER_OUTDATED, NULL, "");
+	}
 	FOR_ENTRIES (e, g) {
-		if (e->fault == ROUTER_UNKNOWN || e->section == TOP || e->section == FRONTEND)
+		if (has_versions && !is_read(g, e))
+			r->is_recent |= e->fault != ROUTER_OK;
+		else if (spoils_all(e))
 			traefik_refuse(r, e->fault, e->label->key, "true or false");
 		if (e->section == MIDDLEWARE && !e->used && traefik_restricts(e->label->key, ""))
 			traefik_refuse(r, ROUTER_UNUSED_GUARD, e->label->key, "");
@@ -513,24 +554,33 @@ static bool add_route(
 	return true;
 }
 
+static bool add_routes(struct arena *arena, struct router *r, const char *host,
+	const struct traefik_route *t, size_t *left)
+{
+	return add_route(arena, r, host, t->path, left) &&
+	       (!t->is_exact || r->fault ||
+		       add_route(arena, r, host, arena_printf(arena, "%s%s", t->path, ROUTER_PATH_END),
+			       left));
+}
+
 /* Sets the router's routes from its rule. A host pattern also gets a route for each matching name in `hosts`, which has
  * the hosts of all rules. If vipd could not read a part of the rule (`is_vague`), the pattern itself gets no route: the
- * routes of such a router are blocked, and "*" would block all sites. Returns false if the routes are too many, or
- * exceed the byte budget *left. */
+ * routes of such a router are blocked, and "*" would block all sites. That is needed only if another router serves all
+ * hosts. Returns false if the routes are too many, or exceed the byte budget *left. */
 static bool set_routes(struct arena *arena, struct router *r, const struct traefik_rule *rule,
-	const struct strset *hosts, size_t *left)
+	const struct strset *hosts, bool serves_all, size_t *left)
 {
 	bool fits = true;
 
 	r->routes = arena_array(arena, TRAEFIK_ROUTES_MAX, sizeof(*r->routes));
 	for (const struct traefik_route *t = rule->routes; t && t < rule->routes + rule->n && fits;
 		t++) {
-		if (*t->host != '*' || !rule->is_vague)
-			fits = add_route(arena, r, t->host, t->path, left);
+		if (*t->host != '*' || !rule->is_vague || (serves_all && !rule->is_conditional))
+			fits = add_routes(arena, r, t->host, t, left);
 		for (size_t k = 0; *t->host == '*' && k < hosts->n && fits; k++)
 			if (*hosts->strings[k] != '*' &&
 				traefik_host_fits(t->host, hosts->strings[k]))
-				fits = add_route(arena, r, hosts->strings[k], t->path, left);
+				fits = add_routes(arena, r, hosts->strings[k], t, left);
 	}
 	return fits;
 }
@@ -556,7 +606,7 @@ static struct traefik_routers read_routers(const struct reading *g)
 	struct traefik_routers all = {
 		.list = arena_array(g->arena, ROUTERS_MAX, sizeof(*all.list))};
 	struct traefik_rule rules[ROUTERS_MAX];
-	bool is_new = false, fits = true;
+	bool is_new = false, fits = true, serves_all = false;
 	size_t left = ROUTES_BYTES_MAX;
 	struct strset hosts;
 
@@ -572,6 +622,7 @@ static struct traefik_routers read_routers(const struct reading *g)
 		rules[all.n] = read_router(g, &all.list[all.n], e);
 		for (size_t k = 0; k < rules[all.n].n; k++)
 			(void)strset_number(&hosts, rules[all.n].routes[k].host);
+		serves_all |= rules[all.n].lacks_host && !all.list[all.n].router.fault && !rules[all.n].inexact;
 		all.n++;
 	}
 	for (size_t i = 0; i < all.n; i++) {
@@ -579,7 +630,7 @@ static struct traefik_routers read_routers(const struct reading *g)
 		if (rules[i].is_conditional)
 			traefik_refuse(
 				&all.list[i].router, ROUTER_CONDITION, NULL, rules[i].inexact);
-		fits &= set_routes(g->arena, &all.list[i].router, &rules[i], &hosts, &left);
+		fits &= set_routes(g->arena, &all.list[i].router, &rules[i], &hosts, serves_all, &left);
 	}
 	if (!fits)
 		refuse_all(&all, NULL, "100 hosts and paths, and 4,000 bytes for all routers");
@@ -587,16 +638,91 @@ static struct traefik_routers read_routers(const struct reading *g)
 	return all;
 }
 
-/* Parses a boolean like Go's strconv.ParseBool(). Returns 1, 0, or -1 if the value is invalid. */
-static int truth_of(const char *value)
-{
-	static const char *const words[] = {
-		"0", "1", "f", "t", "F", "T", "false", "true", "False", "True", "FALSE", "TRUE"};
+/* ---- middlewares ---- */
 
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (strcmp(value, words[i]) == 0)
-			return (int)(i % 2);
-	return -1;
+/* Nodes exchange ASCII, so any other byte becomes a control character, which no definition may have. */
+static const char *as_ascii(const struct reading *g, const char *text)
+{
+	char *copy = arena_strndup(g->arena, text, strnlen(text, DEFINITIONS_BYTES_MAX));
+
+	for (char *c = copy; *c; c++)
+		*c = (unsigned char)*c > '~' ? '\1' : *c;
+	return copy;
+}
+
+static void put_text(const struct reading *g, json_object *to, const char *key, const char *value)
+{
+	json_object_object_add(to, as_ascii(g, key), json_object_new_string(as_ascii(g, value)));
+}
+
+static void add_to_definition(const struct reading *g, json_object *to, const struct entry *e)
+{
+	const char *value = value_of(e), *link;
+
+	if (!middleware_kind_of(e->key)) {
+		put_text(g, to, arena_strndup(g->arena, e->key, strcspn(e->key, ".")), "");
+		return;
+	}
+	if (middleware_kind_of(e->key) == MIDDLEWARE_CHAIN) {
+		char *list = *value ? (char *)as_ascii(g, value) : NULL;
+
+		/* One more than the limit is enough to be refused. */
+		value = "";
+		for (size_t n = 0; n <= NAMES_MAX && (link = next_name(g, &list)); n++)
+			value = add_name(g, value, link);
+	}
+	put_text(g, to, e->key, value);
+}
+
+static json_object *read_definitions(const struct reading *g)
+{
+	json_object *all = json_object_new_object();
+
+	FOR_ENTRIES (e, g) {
+		const char *name = as_ascii(g, e->name);
+
+		if (e->section != MIDDLEWARE)
+			continue;
+		if (!json_object_object_get(all, name))
+			json_object_object_add(all, name, json_object_new_object());
+		if (e->fault || !is_defined(g, MIDDLEWARE, e->name))
+			put_text(g, json_object_object_get(all, name), DEFINITION_SPOILT, e->label->key);
+		else
+			add_to_definition(g, json_object_object_get(all, name), e);
+	}
+	return all;
+}
+
+/* Leaves only the names of the middlewares, with the reason. */
+static void spoil_definitions(const struct reading *g, const char *key, const char *value)
+{
+	json_object_object_foreach(g->definitions, name, labels)
+	{
+		json_object *spoilt = json_object_new_object();
+
+		put_text(g, spoilt, key, value);
+		json_object_object_add(g->definitions, name, spoilt);
+	}
+}
+
+static const char *write_definitions(const struct reading *g, bool has_more_labels)
+{
+	static constexpr int flags = JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE;
+	AUTO_JSON json_object *line = json_object_new_object();
+	const struct entry *spoiler = NULL;
+
+	if (!json_object_object_length(g->definitions))
+		return NULL;
+	if (g->in->service)
+		put_text(g, line, "service", g->in->service);
+	json_object_object_add(line, "middlewares", json_object_get(g->definitions));
+	FOR_ENTRIES (e, g)
+		spoiler = !spoiler && spoils_all(e) && is_read(g, e) ? e : spoiler;
+	if (spoiler)
+		spoil_definitions(g, DEFINITION_SPOILT, spoiler->label->key);
+	if (has_more_labels || strlen(json_object_to_json_string_ext(line, flags)) > DEFINITIONS_BYTES_MAX)
+		spoil_definitions(g, DEFINITION_TOO_LARGE, "500 labels, and 8,000 bytes of middlewares");
+	return arena_strdup(g->arena, json_object_to_json_string_ext(line, flags));
 }
 
 struct traefik_routers traefik_read(struct arena *arena, const struct traefik_input *in)
@@ -604,16 +730,16 @@ struct traefik_routers traefik_read(struct arena *arena, const struct traefik_in
 	struct reading g = {.arena = arena, .in = in};
 	const struct task_label *beyond = NULL;
 	struct traefik_routers all;
-	bool has_routers = false;
+	bool defines = false;
 
 	for (size_t i = 0; i < in->n_labels; i++) {
 		const struct task_label *l = &in->labels[i];
 
-		if (strcasecmp(l->key, PREFIX "enable") == 0 && truth_of(l->value) == 0)
+		if (strcasecmp(l->key, PREFIX "enable") == 0 && middleware_truth(l->value) == 0)
 			return (struct traefik_routers){0};
-		has_routers |= traefik_is_label(l->key) && traefik_is_of_router(l->key);
+		defines |= traefik_is_of_router(l->key) || traefik_is_of_middleware(l->key);
 	}
-	if (!has_routers)
+	if (!defines)
 		return (struct traefik_routers){0};
 	g.entries = arena_array(
 		arena, in->n_labels < LABELS_MAX ? in->n_labels : LABELS_MAX, sizeof(*g.entries));
@@ -626,12 +752,15 @@ struct traefik_routers traefik_read(struct arena *arena, const struct traefik_in
 		if (!e->fault &&
 			strcmp(value_of(e), value_of(find(&g, e->section, e->name, e->key))) != 0)
 			e->fault = ROUTER_TWICE;
-		if (e->section == TOP && strcmp(e->key, "enable") == 0 && truth_of(value_of(e)) < 0)
+		if (e->section == TOP && strcmp(e->key, "enable") == 0 && middleware_truth(value_of(e)) < 0)
 			e->fault = ROUTER_VALUE;
 	}
+	g.definitions = read_definitions(&g);
 	all = read_routers(&g);
 	if (beyond)
 		refuse_all(&all, beyond->key, "500 labels");
+	all.middlewares = write_definitions(&g, beyond);
+	json_object_put(g.definitions);
 	return all;
 }
 

@@ -19,6 +19,7 @@ struct traefik_input {
 	const char *provider; /* Traefik's name for the source of the labels, such as "docker". */
 	/* The name that Traefik gives the service if no label defines one; NULL if not known. */
 	const char *service;
+	bool needs_hosts; /* The source cannot have a router for all host names. */
 };
 
 struct traefik_router {
@@ -29,14 +30,17 @@ struct traefik_router {
 	/* `port`, if it is set, comes from a label of Traefik 1, which Traefik does not use for this router. */
 	bool is_port_outdated;
 	bool has_priority;
+	/* Those of the router's middlewares that may keep visitors out, as far as these labels show. */
+	const char *guards;
 };
 
 struct traefik_routers {
 	size_t n;
 	struct traefik_router *list;
+	const char *middlewares; /* The line with those that the labels define (definitions.h), or NULL. */
 };
 
-/* Returns the routers that the labels define, or none with traefik.enable=false. The result is in the arena, or points
+/* Returns the routers and middlewares that the labels define, or none with traefik.enable=false. The result is in the arena, or points
  * into the labels. */
 struct traefik_routers traefik_read(struct arena *arena, const struct traefik_input *in);
 
@@ -52,6 +56,7 @@ bool traefik_has_routes(const struct traefik_routers *routers);
 
 bool traefik_is_label(const char *key);
 bool traefik_is_of_router(const char *key);
+bool traefik_is_of_middleware(const char *key);
 bool traefik_is_port(const char *key);
 /* Returns whether a label may restrict access: it sets a password or a list of networks, or names a middleware of
  * another provider, which can do either. */

@@ -2,6 +2,7 @@
 #include "agent/traefik/traefik_rule.h"
 
 #include <ctype.h>
+#include <fnmatch.h>
 #include <strings.h>
 
 #include "agent/base/arena.h"
@@ -22,7 +23,7 @@ struct parser {
 	const char *inexact;
 	unsigned int depth, n_steps;
 	bool lost; /* Parsing has failed, so the rule may match any request. */
-	bool vague;
+	bool vague, recent;
 };
 
 struct set {
@@ -86,6 +87,13 @@ static const char *both_hosts(const char *a, const char *b)
 	return traefik_host_fits(b, a) ? a : NULL;
 }
 
+/* Returns whether the route `a` has all paths of `b`. */
+static bool covers(const struct traefik_route *a, const struct traefik_route *b)
+{
+	return a->is_exact ? b->is_exact && strcmp(a->path, b->path) == 0
+			   : str_starts_with(b->path, a->path);
+}
+
 static struct set both(struct parser *p, struct set a, struct set b)
 {
 	struct set s = {0};
@@ -95,11 +103,11 @@ static struct set both(struct parser *p, struct set a, struct set b)
 	s.routes = arena_array(p->arena, a.n * b.n + 1, sizeof(*s.routes));
 	for (size_t i = 0; i < a.n * b.n; i++) {
 		const struct traefik_route *x = &a.routes[i / b.n], *y = &b.routes[i % b.n];
+		const struct traefik_route *narrower = covers(y, x) ? x : covers(x, y) ? y : NULL;
 
-		if (both_hosts(x->host, y->host) &&
-			(str_starts_with(x->path, y->path) || str_starts_with(y->path, x->path)))
+		if (both_hosts(x->host, y->host) && narrower)
 			s.routes[s.n++] = (struct traefik_route){both_hosts(x->host, y->host),
-				str_starts_with(x->path, y->path) ? x->path : y->path,
+				narrower->path, narrower->is_exact,
 				x->has_condition || y->has_condition,
 				x->asks_address || y->asks_address};
 	}
@@ -147,10 +155,18 @@ static struct set match_host_pattern(struct parser *p, const char *pattern)
 	return one(p, strlen(text) <= OPTIONS_HOST_MAX ? text : "*", "/");
 }
 
-/* Returns the route for a PathPrefix. The load balancer decodes a request's path and merges its slashes before it
- * compares. So the prefix is cut at the first special character or double slash, and the rule is marked as one that
- * vipd cannot follow exactly. */
-static struct set match_prefix(struct parser *p, char *path)
+/* These are the usual ways to say "any host" in Traefik 2 and 3. */
+static bool is_any_host(const char *pattern)
+{
+	static const char *const forms[] = {".[+*]", "^.[+*]$", "{+([a-z]):.[+*]}"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(forms); i++)
+		if (fnmatch(forms[i], pattern, FNM_EXTMATCH) == 0)
+			return true;
+	return false;
+}
+
+size_t traefik_plain_length(const char *path)
 {
 	size_t n = 0;
 
@@ -158,6 +174,16 @@ static struct set match_prefix(struct parser *p, char *path)
 		(isalnum((unsigned char)path[n]) || strchr("/-._~+,=:@", path[n])) &&
 		!(n && path[n] == '/' && path[n - 1] == '/'))
 		n++;
+	return n;
+}
+
+/* Returns the route for a PathPrefix. The load balancer decodes a request's path and merges its slashes before it
+ * compares. So the prefix is cut at the first special character or double slash, and the rule is marked as one that
+ * vipd cannot follow exactly. */
+static struct set match_prefix(struct parser *p, char *path)
+{
+	size_t n = traefik_plain_length(path);
+
 	if (*path != '/')
 		return everything(p, "a path that does not begin with a slash");
 	if (path[n])
@@ -166,7 +192,17 @@ static struct set match_prefix(struct parser *p, char *path)
 	return one(p, "*", path);
 }
 
-/* Method, Path and PathRegexp are no such conditions: they choose what is asked for, so a router with them can keep those
+static struct set match_path(struct parser *p, char *path)
+{
+	bool is_plain = *path == '/' && !path[traefik_plain_length(path)];
+	struct set s = match_prefix(p, path);
+
+	s.routes->is_exact = is_plain;
+	p->recent = true;
+	return s;
+}
+
+/* Method and PathRegexp are no such conditions: they choose what is asked for, so a router with them can keep those
  * requests from another router's servers. */
 static bool is_condition(const char *matcher)
 {
@@ -187,11 +223,16 @@ static struct set match(struct parser *p, const char *name, char *argument)
 		return match_host(p, argument);
 	if (strcasecmp(name, "PathPrefix") == 0)
 		return match_prefix(p, argument);
+	if (strcasecmp(name, "Path") == 0)
+		return match_path(p, argument);
+	if (strcasecmp(name, "HostRegexp") == 0 && is_any_host(argument)) {
+		p->recent = true;
+		return one(p, "*", "/");
+	}
 	note_inexact(p, name);
 	if (strcasecmp(name, "HostRegexp") == 0)
 		return match_host_pattern(p, argument);
-	if (strcasecmp(name, "Path") == 0 || strcasecmp(name, "PathStrip") == 0 ||
-		strcasecmp(name, "PathPrefixStrip") == 0)
+	if (strcasecmp(name, "PathStrip") == 0 || strcasecmp(name, "PathPrefixStrip") == 0)
 		return match_prefix(p, argument);
 	s = everything(p, name);
 	s.routes->has_condition = is_condition(name);
@@ -293,19 +334,19 @@ static struct set read_either(struct parser *p)
 static struct traefik_rule finish(struct parser *p, struct set s)
 {
 	size_t n_conditions = 0;
+	bool lacks_host = false;
 
 	if (p->lost)
 		s = one(p, "*", "/");
 	if (!s.n)
 		note_inexact(p, "conditions that no request meets");
 	for (size_t i = 0; i < s.n; i++)
-		if (*s.routes[i].host == '*')
-			note_inexact(p, "a path without a Host");
+		lacks_host |= *s.routes[i].host == '*';
 	for (size_t i = 0; i < s.n; i++)
 		n_conditions += s.routes[i].has_condition &&
 				(!s.routes[i].asks_address || strcmp(s.routes[i].path, "/") == 0);
-	return (struct traefik_rule){
-		s.n, s.routes, p->inexact, p->vague, s.n && n_conditions == s.n};
+	return (struct traefik_rule){s.n, s.routes, p->inexact, p->vague, s.n && n_conditions == s.n,
+		lacks_host, !p->inexact && (p->recent || lacks_host)};
 }
 
 struct traefik_rule traefik_rule_read(struct arena *arena, const char *text)
@@ -341,6 +382,8 @@ struct traefik_rule traefik_rule_read_old(struct arena *arena, const char *text)
 		strlen(text) > RULE_BYTES_MAX ? give_up(&p, "too many parts") : one(&p, "*", "/");
 	char *rest = arena_strdup(arena, p.lost ? "" : text), *save = NULL;
 
+	if (!rest[strspn(rest, ";" SPACE)])
+		s = give_up(&p, SYNTAX);
 	for (char *m = strtok_r(rest, ";", &save); m && !p.lost; m = strtok_r(NULL, ";", &save))
 		if (m[strspn(m, SPACE)])
 			s = both(&p, s, read_old_matcher(&p, m));

@@ -16,6 +16,7 @@ struct traefik_route {
 	 * all. */
 	const char *host;
 	const char *path;
+	bool is_exact; /* The path is no prefix. */
 	/* The rule also asks for a header, a query or a client's address. Requests without it go to other routers. */
 	bool has_condition;
 	/* It asks for a client's address. No visitor can avoid that, so with a path it may keep visitors from that path. */
@@ -29,7 +30,12 @@ struct traefik_rule {
 	const char *inexact;
 	bool is_vague;       /* The rule may match far fewer requests than its routes, or none. */
 	bool is_conditional; /* It has routes, and each of them has a condition. */
+	bool lacks_host;     /* A route is for all hosts. */
+	bool is_recent;      /* 0.11.0 could not follow it. */
 };
+
+/* Returns for how many bytes a path has neither special characters nor two slashes in a row. */
+size_t traefik_plain_length(const char *path);
 
 /* Returns whether `host` matches `pattern`, which is the host of a route. */
 bool traefik_host_fits(const char *pattern, const char *host);

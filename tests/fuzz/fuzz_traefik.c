@@ -25,7 +25,7 @@ static void check_rule(struct traefik_rule rule)
 static void check_router(
 	struct arena *arena, const struct router *r, const struct router_policy *policy)
 {
-	struct rejection why = router_explain(arena, r, policy);
+	struct rejection why = router_explain(arena, r, policy, "10.0.0.1");
 
 	REQUIRE(!r->fault || router_judge(r, policy).fault);
 	REQUIRE(fuzz_is_printable(why.key) && fuzz_is_printable(why.detail));

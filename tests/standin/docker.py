@@ -4,12 +4,14 @@ tests use the real one.
 
     docker.py SOCKET PORT [FILE]
 
-The container publishes PORT of the host. FILE has other answers by their paths, as JSON, and may change."""
+The container publishes PORT of the host. FILE has other answers by their paths, as JSON, and may change. A path
+without a version stands for all versions and queries. After each change, the items of "/events" are streamed."""
 import json
 import pathlib
-import signal
+import re
 import socketserver
 import sys
+import time
 from http.server import BaseHTTPRequestHandler
 
 SOCKET, PORT, *FILE = sys.argv[1:]
@@ -24,15 +26,27 @@ ANSWERS = {
         "Id": ID, "Name": "/tagged", "State": {"Status": "running", "StartedAt": "2026-01-01T00:00:00.000000000Z"}}}
 
 
+def read_answers():
+    return ANSWERS | (json.loads(pathlib.Path(*FILE).read_text()) if FILE else {})
+
+
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        answers = ANSWERS | (json.loads(pathlib.Path(*FILE).read_text()) if FILE else {})
-        is_stream = self.path.startswith("/v1.41/events")
-        self.send_response(200 if is_stream or self.path in answers else 404)
+        answers, bare = read_answers(), re.sub(r"^/v1[.\d]+|\?.*", "", self.path)
+        path = bare if bare in answers else self.path
+        self.send_response(200 if bare == "/events" or path in answers else 404)
         self.end_headers()
-        if is_stream:
-            signal.pause()
-        self.wfile.write(json.dumps(answers.get(self.path)).encode())
+        if bare == "/events":
+            self.stream()
+        self.wfile.write(json.dumps(answers.get(path)).encode())
+
+    def stream(self):
+        told = []
+        while True:
+            events = read_answers().get("/events", [])
+            self.wfile.write("".join(json.dumps(e) + "\n" for e in events if e not in told).encode())
+            told = events
+            time.sleep(0.2)
 
     def log_message(self, *_):
         pass

@@ -367,9 +367,12 @@ static void test_traefik(void **state)
 	assert_traefik("lb.@F/a:1 {" ROUTE "}\n", "Host(`a.org`)",
 		"traefik.http.services.a.loadbalancer.server.port", "8081");
 	assert_traefik("", "Host(`a.org`)", "traefik.enable", "false");
-	assert_traefik(TASK_A "traefik.http.routers.a.rule router a is left out: this label has Path, "
-			      "which vipd cannot follow\n",
+	assert_traefik(TASK_A "traefik.http.routers.a.rule router a is left out: this label has a path "
+			      "without a Host, which vipd cannot follow\n",
 		"Host(`a.org`) || Path(`/`)", NULL, NULL);
+	assert_traefik(WISH("\"routes\":[\"a.org:HTTP/x%//\",\"a.org:HTTPS/x%//\","
+			    "\"closed,a.org:HTTP/\",\"closed,a.org:HTTPS/\"]"),
+		"Host(`a.org`) && Path(`/x`)", NULL, NULL);
 	assert_traefik(TASK_A "traefik.http.routers.a.entrypoints router a is left out: this label "
 			      "names lan, which may not be public\n",
 		"Host(`a.org`)", "traefik.http.routers.a.entryPoints", "lan");

@@ -388,7 +388,7 @@ static void test_what_tags_mean(void **state)
 		{"'vipd.host=a.com'", ".routes:80 ", "wrong"},
 		{"'traefik.http.routers.r.rule=Host(`a.com`,`b.com`) && PathPrefix(`/api`)'",
 			" a.com/api b.com/api\n", "wrong"},
-		{"'traefik.http.routers.r.rule=Host(`a.com`) || Path(`/x`)'", "fault=rule",
+		{"'traefik.http.routers.r.rule=Host(`a.com`) || Method(`PUT`)'", "fault=rule",
 			"31000"},
 		{"'traefik.http.routers.r.rule=Host(`a.com`)', 'traefik.enable=false'", "address",
 			"tagged"},
@@ -1038,7 +1038,7 @@ static void test_which_port_of_a_container(void **state)
 		{ROUTER("a"), PUBLISHED(3000, "") PUBLISHED(9090, ""), {"tcp 13000 "}, "19090"},
 		{ROUTER("a"), EXPOSED(3000) PUBLISHED(9090, ""), {"fault=which-port"}, "19090"},
 		{ROUTER("a") "'traefik.port': '81'", PUBLISHED(80, "") PUBLISHED(81, ""),
-			{"fault=outdated"}, "tcp 181"},
+			{"tcp 180 ", " recent "}, "tcp 181"},
 		{ROUTER("a"), EXPOSED(3000), {"fault=not-published"}, ".routes:"},
 		{ROUTER("a") "'vipd.vip': 'a:9090'", PUBLISHED(3000, "") PUBLISHED(9090, ""),
 			{"19090 a:9090", "\nrouters router=a "}, ".routes:"},
@@ -1752,7 +1752,8 @@ static void test_a_host_name_has_one_owner(void **state)
 
 static void test_only_its_owner_closes_a_path(void **state)
 {
-	static const char admin[] = "'traefik.http.routers.r.rule=Host(`a.com`) && Path(`/admin`)'";
+	static const char admin[] = "'traefik.http.routers.r.rule=Host(`a.com`) && Path(`/admin`)',"
+				    "'traefik.http.routers.r.middlewares=staff@file'";
 	struct world w = world_new();
 
 	run_job(&w.a, "shop", "'traefik.http.routers.r.rule=Host(`a.com`)'", NULL, NOW);

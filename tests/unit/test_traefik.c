@@ -8,8 +8,10 @@
 
 #include "agent/base/arena.h"
 #include "agent/base/array.h"
+#include "agent/base/items.h"
 #include "agent/ingress/labels/routing.h"
 #include "agent/ingress/labels/wish.h"
+#include "agent/traefik/definitions.h"
 #include "agent/traefik/traefik.h"
 #include "tests/lib/seed.h"
 
@@ -31,15 +33,36 @@ struct pool {
 	size_t n_claims, n;
 	struct routing_claim *claims;
 	struct entry {
-		const char *route, *port;
+		const char *route, *port, *steps;
 	} *map;
 	const char *left_out;
+	struct definitions *definitions;
+	size_t n_containers;
+	struct container {
+		const char *owner, *name;
+		struct traefik_routers all;
+	} *containers;
 };
 
-static void add_container(struct pool *p, const struct task_label *labels, size_t n)
+/* The labels "owner" and "service" stand for what the container's source says. */
+static void read_container(struct pool *p, const struct task_label *labels, size_t n)
 {
-	struct traefik_routers all =
-		traefik_read(p->arena, &(struct traefik_input){n, labels, "docker", "web-shop"});
+	const char *owner = "docker", *service = "web-shop";
+	struct container *c = ARRAY_ADD(p->containers, p->n_containers);
+
+	for (size_t i = 0; i < n; i++) {
+		owner = strcmp(labels[i].key, "owner") == 0 ? labels[i].value : owner;
+		service = strcmp(labels[i].key, "service") == 0 ? labels[i].value : service;
+	}
+	*c = (struct container){owner, arena_printf(p->arena, "c%zu", p->n_containers),
+		traefik_read(p->arena, &(struct traefik_input){n, labels, "docker", service})};
+	assert_null(strstr(str_or(c->all.middlewares, ""), "secret"));
+	definitions_add(p->definitions, owner, c->name, c->all.middlewares);
+}
+
+static void add_container(struct pool *p, const struct container *c)
+{
+	const struct traefik_routers all = c->all;
 
 	for (size_t i = 0; i < all.n; i++) {
 		const char *text = router_format(p->arena, "", &all.list[i].router);
@@ -48,12 +71,13 @@ static void add_container(struct pool *p, const struct task_label *labels, size_
 		assert_null(strstr(text, "secret"));
 		assert_true(router_next(p->arena, &text, r));
 		assert_string_equal(text, "");
+		*r = definitions_apply(p->definitions, c->owner, c->name, r, &p->policy);
 		for (size_t k = 0; k < r->n_routes; k++)
 			*ARRAY_ADD(p->claims, p->n_claims) = (struct routing_claim){r->routes[k], r,
-				"docker",
+				c->owner,
 				traefik_needs_port(r) ? str_or(all.list[i].port, "80") : NULL};
 		if (router_judge(r, &p->policy).fault) {
-			struct rejection why = router_explain(p->arena, r, &p->policy);
+			struct rejection why = router_explain(p->arena, r, &p->policy, NULL);
 
 			p->left_out = arena_printf(
 				p->arena, "%s%s: %s\n", p->left_out, why.key, why.detail);
@@ -61,17 +85,17 @@ static void add_container(struct pool *p, const struct task_label *labels, size_
 	}
 }
 
-static void add_entry(void *userdata, const char *route, const void *target)
+static void add_entry(void *userdata, struct wish_route r, const void *target)
 {
 	struct pool *p = userdata;
 
-	*ARRAY_ADD(p->map, p->n) = (struct entry){route, target};
+	*ARRAY_ADD(p->map, p->n) = (struct entry){r.route, target, r.steps};
 }
 
 /* Returns a pool with the routes for `labels`, which has one KEY=VALUE on each line, and NEXT between containers. */
 static struct pool pool_of(const char *labels, struct router_policy policy)
 {
-	struct pool p = {.arena = arena_new(), .policy = policy, .left_out = ""};
+	struct pool p = {.arena = arena_new(), .policy = policy, .left_out = "", .definitions = definitions_new()};
 	char *rest = arena_printf(p.arena, "%s\n" NEXT, labels), *save = NULL;
 	AUTO_FREE struct task_label *list = NULL;
 	size_t n = 0;
@@ -83,10 +107,12 @@ static struct pool pool_of(const char *labels, struct router_policy policy)
 			*ARRAY_ADD(list, n) = (struct task_label){key, line};
 			continue;
 		}
-		add_container(&p, list, n);
+		read_container(&p, list, n);
 		free(STEAL(list));
 		n = 0;
 	}
+	for (size_t i = 0; i < p.n_containers; i++)
+		add_container(&p, &p.containers[i]);
 	routing_resolve(p.arena, p.claims, p.n_claims, &p.policy, add_entry, &p);
 	return p;
 }
@@ -95,6 +121,8 @@ static void pool_done(struct pool *p)
 {
 	free(p->claims);
 	free(p->map);
+	free(p->containers);
+	definitions_free(p->definitions);
 	arena_free(p->arena);
 }
 
@@ -109,19 +137,41 @@ static const struct entry *longest(const struct pool *p, const char *key)
 	return best;
 }
 
-/* Returns what the pool does with a URL: the backend's port, "redirect", or "-" if it is not served. The scheme
+/* Returns the value of each step's first label, as in "+/x+true". */
+static const char *name_steps(const struct pool *p, const char *text)
+{
+	AUTO_JSON json_object *steps = json_tokener_parse(text);
+	const char *names = "";
+
+	FOR_ITEMS (step, steps) {
+		json_object *value = json_object_is_type(step, json_type_object)
+					     ? lh_entry_v(lh_table_head(json_object_get_object(step)))
+					     : step;
+
+		names = arena_printf(p->arena, "%s+%s", names, json_object_get_string(value));
+	}
+	return names;
+}
+
+/* Returns what the pool does with a URL: the backend's port with the steps, "redirect", or "-" if it is not served. The scheme
  * "bare" looks the URL up as HAProxy does while the host's marked routes are not yet in its map. */
 static const char *ask(const struct pool *p, const char *url)
 {
 	const char *route = strstr(url, "//") + 2, *path = strchr(route, '/');
 	const char *host = arena_strndup(p->arena, route, (size_t)(path - route));
-	bool marked = *url != 'b' && longest(p, wish_key_for(p->arena, host, false, "/"));
-	const struct entry *e =
-		longest(p, marked ? wish_key_for(p->arena, host, url[4] == 's', path) : route);
+	const struct entry *e;
+	bool marked;
 
+	if (longest(p, "*:HTTP/") && !longest(p, wish_key_for(p->arena, host, false, "/")) &&
+		!longest(p, arena_printf(p->arena, "%s" WISH_OWN, host)))
+		host = "*";
+	marked = *url != 'b' && longest(p, wish_key_for(p->arena, host, false, "/"));
+	e = longest(p, marked ? wish_key_for(p->arena, host, url[4] == 's', path) : route);
 	if (!e || wish_action_of(e->route) == WISH_CLOSES)
 		return "-";
-	return wish_action_of(e->route) == WISH_REDIRECTS ? "redirect" : e->port;
+	if (wish_action_of(e->route) == WISH_REDIRECTS)
+		return "redirect";
+	return e->steps ? arena_printf(p->arena, "%s%s", e->port, name_steps(p, e->steps)) : e->port;
 }
 
 struct example {
@@ -167,8 +217,14 @@ static void test_rules(void **state)
 		{R "r.rule=Host(`a`) && ClientIP(`10.0.0.0/8`)", NOTHING,
 			"r.rule: router r is left out: this label has ClientIP,"},
 		{R "r.rule=Host(`a`) && !PathPrefix(`/x`)", NOTHING, "a negation"},
-		{R "r.rule=Host(`a`) || PathPrefix(`/x`)", NOTHING, "a path without a Host"},
-		{R "r.rule=Host(`a`) && Path(`/`)", NOTHING, "has Path,"},
+		{R "r.rule=Host(`a`) && Path(`/`)", SERVED " http://a/x - http://a/%25 - bare://a/x -"},
+		{R "r.rule=Host(`a`) && Path(`/x`)",
+			NOTHING " http://a/x 80 http://a//%78 80 http://a/x/ - http://a/x%25/ - http://a/xy -"},
+		{R "r.rule=Host(`a`) && (Path(`/x`) || PathPrefix(`/x`))", "http://a/xy 80"},
+		{R "r.rule=Host(`a`) && PathPrefix(`/x`) && Path(`/x/y`)", "http://a/x/y 80 http://a/x -"},
+		{R "r.rule=Host(`a`) && PathPrefix(`/x/y`) && Path(`/x`)", "http://a/x -", "no request"},
+		{R "r.rule=Host(`a`) && Path(`/{id}`)", NOTHING, "special characters"},
+		{"traefik.frontend.rule= ", NOTHING, "syntax"},
 		{R "r.rule=Host(`a`) && Host(`b`)", NOTHING, "no request meets"},
 		{R "r.rule=Host(`*.a`)", NOTHING, "no plain host name"},
 		{R "r.rule=Host('a')", NOTHING, "single quotes"},
@@ -189,8 +245,8 @@ static void test_middlewares(void **state)
 {
 	static const struct example examples[] = {
 		{RULE R "r.middlewares=staff\n" NEXT PASSWORD, NOTHING " bare://a/ -",
-			"r.middlewares: router r is left out: this label names staff, which may "
-			"restrict"},
+			"r.middlewares: router r is left out: this label names staff, which "
+			"restricts access"},
 		{RULE R "r.MiddleWares=gzip@file", NOTHING, "names gzip@file"},
 		{RULE R "r.middlewares=staff\n" PASSWORD, NOTHING, "which restricts access"},
 		{RULE R "r.middlewares=staff\n" PASSWORD, NOTHING, "which restricts access",
@@ -198,8 +254,7 @@ static void test_middlewares(void **state)
 		{RULE ADMIN M "staff.chain.middlewares=staff,pw\n" M "pw.basicauth.users=secret",
 			SERVED " http://a/admin -", "which restricts access", {"", "staff", true}},
 		{RULE PASSWORD, NOTHING, "none of these routers uses it"},
-		{RULE R "r.middlewares=cut\n" M "cut.stripprefix.prefixes=/x", NOTHING,
-			"names cut"},
+		{RULE R "r.middlewares=cut\n" M "cut.replacepath.path=/x", NOTHING, "names cut"},
 		{RULE R "r.middlewares=z@docker , again\n" M "z.compress=true\n" M
 			"again.retry.attempts=3",
 			SERVED},
@@ -218,7 +273,7 @@ static void test_middlewares(void **state)
 		{RULE R "r.middlewares=up\n" TO_HTTPS, "http://a/ redirect https://a/ 80", NULL,
 			{"", "", .takes_proxy_protocol = true}},
 		{RULE R "r.middlewares=up\n" M "up.redirectscheme.scheme=http", NOTHING,
-			"names up"},
+			"up.redirectscheme.scheme"},
 		{"traefik.frontend.rule=Host:a\ntraefik.frontend.auth.basic=secret", NOTHING,
 			"frontend.auth.basic"},
 		{RULE "traefik.frontend.whiteList.sourceRange=10.0.0.0/8", NOTHING, "whiteList"},
@@ -278,17 +333,22 @@ static void test_services_and_other_keys(void **state)
 		{RULE S "s.loadbalancer.passHostHeader=true\ntraefik.docker.network=proxy", SERVED},
 		{RULE R "other.midlewares=staff", NOTHING, "other.midlewares: router r"},
 		{RULE "Traefik.http.routers.r.tls=true", NOTHING, "is not known"},
-		{RULE "traefik.tags=internal", NOTHING, "traefik.tags"},
+		{RULE "traefik.tags=internal\nTraefik.team=shop\ntraefik.nomad.x=1", SERVED},
+		{RULE "traefik.enabled=true", NOTHING, "traefik.enabled"},
+		{RULE "traefik.docker.netwrok=proxy", NOTHING, "netwrok"},
+		{RULE "traefik.admin.frontend.auth.basic=secret", NOTHING, "auth.basic"},
+		{"traefik.frontend.rule=Host:a\ntraefik.tags=internal", NOTHING, "traefik.tags"},
 		{RULE "traefik.Enable=0", NOTHING},
 		{RULE "traefik.enable=True", SERVED},
 		{RULE "traefik.enable=yes", NOTHING, "not true or false"},
 		{RULE "traefik.tcp.routers.db.rule=HostSNI(`*`)", SERVED, "router db is left out"},
-		{RULE "traefik.frontend.rule=Host:b", SERVED " http://b/ -", "is of Traefik 1"},
+		{RULE "traefik.frontend.rule=Host:b\ntraefik.protocol=https", SERVED " http://b/ -"},
 	};
 
 	check(examples, ARRAY_SIZE(examples));
 }
 
+#define GUARDED R "x.middlewares=staff\n"
 #define SITES R "r.rule=Host(`a`)\n" R "w.rule=Host(`www.b`)\n" NEXT
 #define BLOG R "blog.rule=Host(`a`) && PathPrefix(`/blog`)\n" S "blog" PORT "81\n"
 
@@ -310,24 +370,25 @@ static void test_a_router_that_is_left_out_keeps_its_pages(void **state)
 		{R "r.rule=Host(`a`) || Host(`b`) || Host(`c`) || Host(`d`)\n" NEXT BLOG,
 			"http://a/blog 80"},
 		{RULE NEXT RULE R "r.middlewares=staff", NOTHING, "router r"},
-		{RULE R "x.rule=Host(`a`) && Path(`/login`)", SERVED " http://a/login -",
+		{RULE R "x.rule=Host(`a`) && Path(`/login`)\n" GUARDED,
+			SERVED " http://a/login - http://a/login/ -", "router x"},
+		{RULE R "x.rule=PathPrefix(`/metrics`)\n" GUARDED, SERVED " http://a/metrics -",
 			"router x"},
-		{RULE R "x.rule=PathPrefix(`/metrics`)", SERVED " http://a/metrics -", "router x"},
 		{RULE R "x.rule=Host(`a`) && Method(`POST`)", NOTHING, "router x"},
 		{RULE ADMIN R "admin.entrypoints=web", SERVED " https://a/admin -", "router admin"},
 		{RULE ADMIN R "admin.entrypoints=web-secure\n" R "admin.tls=true",
 			SERVED " http://a/admin - https://a/admin -", "router admin"},
 		{RULE R "l.rule=Host(`a`)\n" R "l.entrypoints=lan\n" R "l.middlewares=x", SERVED,
 			"router l"},
-		{RULE NEXT R "x.rule=HostRegexp(`.+`)", NOTHING, "router x"},
-		{RULE NEXT R "x.rule=HostRegexp(`.+`)\n" R "x.priority=1", SERVED, "router x"},
+		{RULE NEXT R "x.rule=HostRegexp(`\\w+`)", NOTHING, "router x"},
+		{RULE NEXT R "x.rule=HostRegexp(`\\w+`)\n" R "x.priority=1", SERVED, "router x"},
 		{SITES R "x.rule=HostRegexp(`^(www|x)[a-z]?\\.b$`)", SERVED " http://www.b/ -",
 			"router x"},
 		{SITES R "x.rule=HostRegexp(`{name:[a-z]+}.b`)", SERVED " http://www.b/ -",
 			"router x"},
 		{SITES R "x.rule=Host(`*.b`)\n" R "x.priority=99", SERVED " http://www.b/ -",
 			"router x"},
-		{SITES R "x.rule=PathPrefix(`/administration`)",
+		{SITES GUARDED R "x.rule=PathPrefix(`/administration`)",
 			SERVED " http://www.b/administration -", "router x"},
 		{SITES R "x.rule=PathPrefix(`/`) && ClientIP(`10.0.0.1`)", SERVED, "router x"},
 		{SITES R "x.rule=Host(`a`) && && a long mistake", SERVED, "router x"},
@@ -369,6 +430,119 @@ static void test_a_condition_alone_closes_nothing(void **state)
 		{RULE R "x.rule=Host(`a`) && (Header(`X`, `y`) || Path(`/x`))", "http://a/x -",
 			"router x"},
 		{RULE R "x.rule=Host(`a`) && Header(`X`, `y`) &&", NOTHING, "syntax"},
+	};
+
+	check(examples, ARRAY_SIZE(examples));
+}
+
+#define CUT M "cut.stripprefix.prefixes=/x\n"
+#define ADD M "add.addprefix.prefix=/y\n"
+#define WITH(names) RULE R "r.middlewares=" names "\n"
+#define HEADERS(keys) WITH("h") M "h.headers." keys
+#define REDIRECT(regex) WITH("go") M "go.redirectregex.replacement=/\n" M "go.redirectregex.regex=" regex
+
+static void test_middlewares_are_applied(void **state)
+{
+	static const struct example examples[] = {
+		{WITH("add,cut") CUT ADD, "http://a/ 80+/y+/x bare://a/ - http://a/x/../y -"},
+		{WITH("all") M "all.chain.middlewares=cut@docker, z,add\n" CUT ADD M "z.compress=true",
+			"http://a/ 80+/x+/y"},
+		{WITH("add,cut") CUT ADD, "http://a/ 80+/x", NULL, {"", "add", true}},
+		{WITH("up,cut") CUT TO_HTTPS, "http://a/ redirect https://a/ 80+/x"},
+		{WITH("cut,up") CUT TO_HTTPS, "http://a/ 80+/x+https"},
+		{WITH("cut") CUT R "r.service=noop@internal", "http://a/ 80+/x+noop@internal"},
+		{RULE CUT R "x.rule=Host(`a`) && PathPrefix(`/x`)\n" R "x.middlewares=cut",
+			SERVED " http://a/x 80+/x"},
+		{HEADERS("frameDeny=true"), "http://a/ 80+true"},
+
+		{WITH("all") M "all.chain.middlewares=all", NOTHING, "64 middlewares"},
+		{WITH("all") M "all.chain.middlewares=cut,staff@file\n" CUT, NOTHING, "names staff@file"},
+		{WITH("cut") CUT M "cut.addprefix.prefix=/y", NOTHING, "names cut"},
+		{WITH("cut") M "cut.stripprefix.prefixes=/a b", NOTHING, "not a plain path"},
+		{HEADERS("allowedHosts=a"), NOTHING, "h.headers.allowedhosts"},
+		{HEADERS("frameDenny=true"), NOTHING, "h.headers.framedenny: router r is left out"},
+		{HEADERS("frameDeny=yes"), NOTHING, "not true or false"},
+		{HEADERS("stsSeconds=1 2"), NOTHING, "not a number"},
+		{HEADERS("referrerPolicy=\xc3\xa4"), NOTHING, "not plain ASCII"},
+		{HEADERS("contentSecurityPolicy=$NONCE"), NOTHING, "contentsecuritypolicy"},
+		{HEADERS("customRequestHeaders.a b=c"), NOTHING, "is not known"},
+		{HEADERS("customResponseHeaders.Content-Length=1"), NOTHING, "content-length"},
+		{REDIRECT("^(a+)+$"), NOTHING, "go.redirectregex.regex: router r is left out: this "
+					       "label has a repeated group"},
+	};
+
+	check(examples, ARRAY_SIZE(examples));
+}
+
+static void test_middlewares_of_other_services(void **state)
+{
+	static const struct example examples[] = {
+		{WITH("cut") NEXT CUT, "http://a/ 80+/x"},
+		{WITH("up") NEXT TO_HTTPS, "http://a/ redirect https://a/ 80"},
+		{WITH("all") ADD NEXT M "all.chain.middlewares=cut,add\n" CUT, "http://a/ 80+/x+/y"},
+		{WITH("cut") NEXT CUT NEXT CUT "service=other", "http://a/ 80+/x"},
+		/* Two releases of one service. */
+		{WITH("cut") NEXT CUT NEXT M "cut.stripprefix.prefixes=/z", "http://a/ 80+/x"},
+		{M "cut.stripprefix.prefixes=/z\nservice=other\n" NEXT WITH("cut") CUT, "http://a/ 80+/x"},
+
+		{WITH("cut") NEXT CUT "owner=consul", NOTHING, "no running service defines it"},
+		{WITH("cut") NEXT CUT "traefik.enable=false", NOTHING, "no running service"},
+		{WITH("cut") NEXT CUT "traefik.http.router.x=y", NOTHING, "traefik.http.router.x"},
+		{WITH("cut") NEXT CUT NEXT M "cut.stripprefix.prefixes=/z\nservice=other", NOTHING,
+			"defined by several services"},
+		{WITH("cut") NEXT CUT NEXT M "cut.basicauth.users=secret", NOTHING, "defined by several"},
+		{WITH("cut") NEXT M "cut.basicauth.users=secret\n" NEXT CUT, NOTHING, "restricts access"},
+		{WITH("all") NEXT M "all.chain.middlewares=staff\n" PASSWORD, NOTHING, "restricts access"},
+	};
+
+	check(examples, ARRAY_SIZE(examples));
+}
+
+#define ALL R "all.rule=PathPrefix(`/`)\n" S "all" PORT "81\n"
+
+static void test_a_rule_without_a_host(void **state)
+{
+	static const struct example examples[] = {
+		{ALL, "http://a/ 81 https://b/x 81 http://a/x/../y -"},
+		{R "all.rule=HostRegexp(`{host:.+}`)", SERVED},
+		{R "r.rule=Host(`a`) || PathPrefix(`/x`)", SERVED " http://b/x 80 http://b/ -"},
+		/* Within an owner, priorities count. */
+		{ALL NEXT R "r.rule=Host(`a`) && PathPrefix(`/x`)", "http://a/x 80 http://a/ 81"},
+		{ALL R "all.priority=1\n" NEXT RULE, SERVED " http://b/ 81"},
+		{ALL R "all.priority=99\n" NEXT RULE, "http://a/ 81"},
+		{ALL NEXT ADMIN, "http://a/admin - http://a/ 81 http://b/admin 81", "router admin"},
+		{ALL NEXT WITH("staff") R "r.priority=99", NOTHING " http://b/ 81", "router r"},
+		{ALL NEXT GUARDED R "x.rule=HostRegexp(`^[a-z]+\\.b$`)", "http://a.b/ -", "router x"},
+		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`) && Method(`POST`)",
+			"http://a/ 81 http://a/x -", "router x"},
+		/* It gets nothing of another owner's name. */
+		{ALL R "all.priority=99\n" NEXT RULE "owner=consul", SERVED " http://b/ 81"},
+		{ALL NEXT BLOG "owner=consul", NOTHING},
+		{ALL NEXT WITH("staff") "owner=consul", NOTHING, "router r"},
+		{ALL, NOTHING, "defaultBackend", {"", "", true, .has_default_backend = true}},
+	};
+
+	check(examples, ARRAY_SIZE(examples));
+}
+
+#define BEFORE {"", "", true, .waits = ROUTERS_RECENT_WAIT}
+#define WAITS "waits for an update of the pool"
+
+static void test_an_upgrade_publishes_nothing(void **state)
+{
+	static const struct example examples[] = {
+		{RULE, SERVED, NULL, BEFORE},
+		{WITH("up") TO_HTTPS, "http://a/ redirect https://a/ 80", NULL, BEFORE},
+		{WITH("cut") CUT, SERVED, NULL, {"", "cut", true, .waits = ROUTERS_RECENT_WAIT}},
+		{RULE "traefik.internal=true", NOTHING, WAITS, BEFORE},
+		{WITH("cut") CUT, NOTHING, WAITS, BEFORE},
+		{WITH("up") NEXT TO_HTTPS, NOTHING, WAITS, BEFORE},
+		{ALL, NOTHING, WAITS, BEFORE},
+		{RULE R "x.rule=Host(`a`) && Path(`/x`)", SERVED " http://a/x - http://a/xy -", WAITS, BEFORE},
+		{RULE NEXT TRIAL "traefik.internal=true", NOTHING, "has Header", BEFORE},
+		{RULE "traefik.frontend.rule=Host:a;PathPrefix:/x", "http://a/x -", "is of Traefik 1", BEFORE},
+		{RULE "traefik.internal=true\n" R "r.entrypoints=lan", NOTHING, "names lan", BEFORE},
+		{RULE, NOTHING, WAITS, {"", "", true, .waits = ROUTERS_ALL_WAIT}},
 	};
 
 	check(examples, ARRAY_SIZE(examples));
@@ -485,7 +659,7 @@ static void test_random_rules(void **state)
 			end = stpcpy(end, parts[random_next(&random) % ARRAY_SIZE(parts)]);
 		p = pool_of(rule, ROUTER_POLICY_DEFAULT);
 		for (size_t i = 0; i < p.n; i++)
-			if (strpbrk(p.map[i].route, "* `\"\\!()") || *p.left_out)
+			if (wish_check_route(p.map[i].route) || *p.left_out)
 				fail_msg("%s gives %s", rule, p.map[i].route);
 		n_routes += p.n;
 		pool_done(&p);
@@ -502,6 +676,10 @@ int main(void)
 		cmocka_unit_test(test_services_and_other_keys),
 		cmocka_unit_test(test_a_router_that_is_left_out_keeps_its_pages),
 		cmocka_unit_test(test_a_condition_alone_closes_nothing),
+		cmocka_unit_test(test_middlewares_are_applied),
+		cmocka_unit_test(test_middlewares_of_other_services),
+		cmocka_unit_test(test_a_rule_without_a_host),
+		cmocka_unit_test(test_an_upgrade_publishes_nothing),
 		cmocka_unit_test(test_limits),
 		cmocka_unit_test(test_a_word_of_a_later_version_closes_a_router),
 		cmocka_unit_test(test_random_routers),

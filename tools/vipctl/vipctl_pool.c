@@ -610,6 +610,10 @@ static void answer(const struct options *o, json_object *answer, const char *wha
 		printf("%s %s, version %" PRId64 "\n", what, get_text(answer, "name", "?"),
 			get_int(answer, "version"));
 	fflush(stdout);
+	FOR_ITEMS (router, get(answer, "published"))
+		tell_lines("this publishes a router that was left out so far: %s of %s, for %s",
+			get_text(router, "label", "?"), get_text(router, "task", "?"),
+			get_text(router, "routes", "?"));
 }
 
 static int tell_lost(const char *name)

@@ -20,6 +20,12 @@
 /* These lines for a backend define the ACL vipd_tls, which holds if the client came by TLS. */
 #define DISPATCH_TLS_ACL "\tacl vipd_tls ssl_fc\n\tacl vipd_tls var(txn.vipd_tls) -m found\n"
 
+/* The URL of the request at port 443, as a word of a format. */
+#define DISPATCH_HTTPS_URL "'https://%[req.hdr(host),host_only]%[pathq]'"
+#define DISPATCH_DOT_SEGMENT "'[/\\\\][.][.]?([/\\\\;]|$)'"
+/* This condition holds if the path has a segment "." or "..". */
+#define DISPATCH_HAS_DOTS " { path,url_dec -m reg " DISPATCH_DOT_SEGMENT " }"
+
 /* Returns HAProxy's expression for the host name that a client asks for: the Host header, or the SNI of TLS. */
 const char *dispatch_host(const struct pool_frontend *f);
 /* Writes a frontend's lines that note whether a load balancer in front may have ended TLS. They have to come before

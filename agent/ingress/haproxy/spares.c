@@ -408,7 +408,9 @@ struct spares *spares_lay_out(
 			settle(s, &w->apps[i], place = find_gap(s, place), ports);
 	index_done(&x);
 	for (size_t i = 0; i < w->n; i++) {
-		size_t n = w->apps[i].port ? 0 : count_alike(w, w->apps[i].options, &first);
+		/* The options for middlewares name their routes, so no other application could use them. */
+		bool is_unique = w->apps[i].port || strstr(w->apps[i].options, "\"" WISH_ROUTERS "\":");
+		size_t n = is_unique ? 0 : count_alike(w, w->apps[i].options, &first);
 
 		if (n && first == i && strcmp(w->apps[i].options, plain) != 0)
 			add_spares(s, w->apps[i].options, OTHERS_MIN + n / SPARE_SHARE);
@@ -425,11 +427,12 @@ struct extended {
 	struct pool pool; /* first, as it is what others see */
 	struct pool_haproxy haproxy;
 	struct arena *arena;
+	struct strset options; /* numbers the kinds */
 	size_t n_kinds;
 	struct kind {
-		const char *options;
 		struct json_document document;
-		const struct pool_backend *backend;
+		json_object *routers;
+		struct pool_backend *backend;
 	} * kinds;
 };
 
@@ -437,14 +440,22 @@ struct extended {
 static const struct pool_backend *read_backend(struct extended *e, const char *options)
 {
 	AUTO_FREE char *error = NULL;
+	AUTO_JSON json_object *all = NULL;
+	uint32_t number = strset_number(&e->options, options);
 	struct kind *k;
 
-	for (size_t i = 0; i < e->n_kinds; i++)
-		if (strcmp(e->kinds[i].options, options) == 0)
-			return e->kinds[i].backend;
+	if (number < e->n_kinds)
+		return e->kinds[number].backend;
+	all = json_tokener_parse(options);
 	k = ARRAY_ADD(e->kinds, e->n_kinds);
-	*k = (struct kind){.options = options};
+	*k = (struct kind){.routers = json_object_get(json_object_object_get(all, WISH_ROUTERS))};
+	if (k->routers) {
+		json_object_object_del(all, WISH_ROUTERS);
+		options = json_object_to_json_string_ext(all, JSON_C_TO_STRING_PLAIN);
+	}
 	k->backend = document_read(&k->document, &pool_backend_shape, options, strlen(options));
+	if (k->backend)
+		k->backend->routers = k->routers;
 	/* No label names a file, but another node has made these options. */
 	if (k->backend && (error = named_files_check_backend(&haproxy_settings_default, k->backend)))
 		k->backend = NULL;
@@ -494,6 +505,7 @@ struct pool *spares_extend(const struct pool *pool, const struct spares *s)
 	const struct pool_haproxy *own = pool->haproxy;
 
 	e->arena = arena_new();
+	strset_init(&e->options, e->arena);
 	e->pool = *pool;
 	e->pool.haproxy = h;
 	*h = *own;
@@ -521,7 +533,9 @@ struct pool *spares_extend_free(struct pool *pool)
 	for (size_t i = 0; i < e->n_kinds; i++) {
 		free(e->kinds[i].document.error);
 		document_done(&e->kinds[i].document);
+		json_object_put(e->kinds[i].routers);
 	}
+	strset_done(&e->options);
 	free(e->kinds);
 	arena_free(e->arena);
 	free(e);
@@ -627,7 +641,8 @@ static void find_marked_hosts(const struct spares_wanted *w, struct strset *ret)
 
 static bool serves_https(const struct strset *marked, const char *route)
 {
-	if (wish_is_any_case(route) || wish_is_upgrade(route) || wish_action_of(route) != WISH_SERVES)
+	if (wish_is_any_case(route) || wish_is_upgrade(route) || wish_action_of(route) != WISH_SERVES ||
+		*route == *ROUTER_ALL_HOSTS)
 		return false;
 	return wish_has_scheme(route, true) || strset_find(marked, route, strcspn(route, ":/")) == STRSET_NONE;
 }

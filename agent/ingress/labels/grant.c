@@ -20,6 +20,7 @@
 #include "agent/table/names.h"
 #include "agent/table/owners.h"
 #include "agent/table/record.h"
+#include "agent/traefik/definitions.h"
 
 struct app {
 	const char *name;       /* "FRAMEWORK-ID/my/app", or with the id of its deployment group */
@@ -41,6 +42,8 @@ struct claim {
 	const char *service;
 	size_t n_routes; /* granted */
 	const char **routes;
+	size_t n_stepped;
+	struct wish_route *stepped; /* the same with the steps of their routers */
 	const char *certificate; /* of the pool, for its own port; NULL: none */
 	int own_port; /* granted; 0: none */
 	bool counted;
@@ -72,6 +75,7 @@ struct granting {
 	const char **settled; /* what was in `taken` before any new claim; sorted */
 	size_t n_notes;
 	struct note *notes;
+	struct definitions *definitions;
 	uint32_t *spent;      /* claims by owner */
 	size_t task;          /* whose labels are read */
 	const struct app *app; /* and its application */
@@ -227,6 +231,7 @@ static void read_labels(
 	g->task = a->newest;
 	g->app = a;
 	a->routers = labels_read(&in, ports);
+	definitions_add(g->definitions, g->owners.strings[a->owner], a->id, a->routers.all.middlewares);
 }
 
 static bool takes_part(const struct pool *p, const struct label_port *port)
@@ -256,6 +261,7 @@ static void claim_done(struct claim *c)
 {
 	json_object_put(c->port.backend);
 	free(c->routes);
+	free(c->stepped);
 }
 
 static void refuse_group(struct granting *g, const struct label_port *port, size_t place)
@@ -543,21 +549,31 @@ static void grant_route(struct granting *g, struct claim *c, const char *route, 
 	*ARRAY_ADD(c->routes, c->n_routes) = route;
 }
 
-/* Whether the pool may publish a router of the claim's application by this claim. */
-static bool is_served_by(const struct claim *c, size_t router)
+/* A router of the application as a pool with this policy has it. */
+static const struct router *router_of(
+	const struct granting *g, const struct app *a, size_t router, const struct router_policy *policy)
 {
-	const struct label_routers *r = &c->app->routers;
+	const struct router r = definitions_apply(g->definitions, g->owners.strings[a->owner], a->id,
+		&a->routers.all.list[router].router, policy);
 
-	return c->port.routed && !c->port.tcp && r->places[router] == c->place &&
-	       router_is_open(router_judge(&r->all.list[router].router, &c->pool->routers));
+	return arena_copy(g->arena, &r, sizeof(r));
+}
+
+/* Whether the pool may publish a router of the claim's application by this claim. */
+static bool is_served_by(const struct granting *g, const struct claim *c, size_t router)
+{
+	const struct router_policy *policy = &c->pool->routers;
+
+	return c->port.routed && !c->port.tcp && c->app->routers.places[router] == c->place &&
+	       router_is_open(router_judge(router_of(g, c->app, router, policy), policy));
 }
 
 static void grant_routers(struct granting *g, struct claim *c, bool old)
 {
 	for (size_t i = 0; i < c->app->routers.all.n; i++) {
-		const struct router *r = &c->app->routers.all.list[i].router;
+		const struct router *r = is_served_by(g, c, i) ? router_of(g, c->app, i, &c->pool->routers) : NULL;
 
-		for (size_t k = 0; k < r->n_routes && is_served_by(c, i); k++)
+		for (size_t k = 0; r && k < r->n_routes; k++)
 			if (had(g, c->service, r->routes[k]) == old)
 				grant_route(g, c, r->routes[k], old);
 	}
@@ -627,7 +643,7 @@ static void grant_port(struct granting *g, struct claim *c, bool old)
 	if (!port && !old && c->port.address)
 		refuse_claim(g, c, "BIND_ADDR", c->port.address,
 			LABELS_NO_EFFECT "it is for a port of its own");
-	if (!port || c->port.closed || had(g, c->service, text) != old)
+	if (!port || c->port.closed || (c->port.waits && c->pool->routers.waits) || had(g, c->service, text) != old)
 		return;
 	wrong = wrong_port(g, c, port);
 	if (wrong) {
@@ -708,7 +724,7 @@ static const struct claim *find_server(
 	const struct granting *g, const struct app *a, const struct pool *pool, size_t router)
 {
 	for (size_t i = a->claim; i < a->claim + a->n_claims; i++)
-		if (g->claims[i].pool == pool && g->claims[i].counted && is_served_by(&g->claims[i], router))
+		if (g->claims[i].pool == pool && g->claims[i].counted && is_served_by(g, &g->claims[i], router))
 			return &g->claims[i];
 	return NULL;
 }
@@ -743,7 +759,7 @@ static void add_routers(
 	const struct granting *g, const struct app *a, const struct pool *pool, struct routing_claims *to)
 {
 	for (size_t i = 0; i < a->routers.all.n; i++) {
-		const struct router *r = &a->routers.all.list[i].router;
+		const struct router *r = router_of(g, a, i, &pool->routers);
 		const struct claim *c = find_server(g, a, pool, i);
 		bool competes = router_only_redirects(r) || !router_is_open(router_judge(r, &pool->routers));
 
@@ -757,12 +773,13 @@ static void add_routers(
 	}
 }
 
-static void add_route(void *userdata, const char *route, const void *target)
+static void add_route(void *userdata, struct wish_route route, const void *target)
 {
 	struct granting *g = userdata;
 	struct claim *c = &g->claims[(const struct claim *)target - g->claims];
 
-	*ARRAY_ADD(c->routes, c->n_routes) = route;
+	*ARRAY_ADD(c->routes, c->n_routes) = route.route;
+	*ARRAY_ADD(c->stepped, c->n_stepped) = route;
 }
 
 /* Replaces what the claims at a pool were granted by what its load balancers need to follow the routers. */
@@ -798,10 +815,11 @@ static void tell_routers(struct granting *g, const struct app *a)
 
 		for (size_t k = a->claim, n = 0; k < a->claim + a->n_claims; k++)
 			if ((g->claims[k].place == a->routers.places[i] || router_only_redirects(r)) &&
-				(!n++ || router_judge(r, policy).fault))
+				(!n++ || router_judge(router_of(g, a, i, policy), policy).fault))
 				policy = &g->claims[k].pool->routers;
+		r = router_of(g, a, i, policy);
 		if (router_judge(r, policy).fault) {
-			struct rejection why = router_explain(g->arena, r, policy);
+			struct rejection why = router_explain(g->arena, r, policy, NULL);
 
 			g->to->leaves_out(g->to->userdata, a->newest, &why);
 		}
@@ -844,6 +862,7 @@ static void tell_wish(struct granting *g, struct claim *c)
 			*ARRAY_ADD(c->routes, c->n_routes) = arena_printf(g->arena,
 				"%.*s" WISH_ANY_CASE "%s", (int)(path - route), route, path);
 	}
+	wish_add_routers(&c->port.backend, c->stepped, c->n_stepped);
 	if (c->port.upgrades)
 		add_upgrades(g, c);
 	if (c->n_routes) /* what it had before comes in another order than what is new */
@@ -898,6 +917,7 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 		.tasks = tasks,
 		.ports = ports,
 		.to = to,
+		.definitions = definitions_new(),
 		.arena = arena_new()};
 	uint32_t *app_of_task = arena_array(g.arena, n_tasks, sizeof(*app_of_task));
 	size_t *n_of_pool = arena_array(g.arena, n_pools, sizeof(*n_of_pool));
@@ -944,6 +964,7 @@ void grant(const struct pool *const *pools, size_t n_pools, const struct running
 	strset_done(&g.services);
 	strset_done(&g.before);
 	strset_done(&g.taken);
+	definitions_free(g.definitions);
 	free(g.apps);
 	free(g.claims);
 	free(g.notes);

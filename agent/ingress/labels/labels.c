@@ -467,7 +467,7 @@ static const char *guards_of(struct arena *arena, const struct traefik_routers *
 		struct router_verdict v = router_judge(&t->router, &ROUTER_POLICY_DEFAULT);
 
 		guarded |= traefik_has_pages(&t->router) &&
-			   (v.fault || !(v.schemes & ROUTER_HTTP) || t->router.redirects);
+			   (v.fault || !(v.schemes & ROUTER_HTTP) || t->router.redirects || t->router.is_recent);
 		text = router_format(arena, text, &t->router);
 	}
 	return guarded ? text : NULL;
@@ -498,7 +498,7 @@ static bool has_router_label(const struct running_task *t)
 static struct label_routers read_traefik(const struct labels_input *in, struct label_port *ports)
 {
 	struct label_routers r = {traefik_read(in->arena,
-		&(struct traefik_input){in->task->n_labels, in->task->labels, "marathon"})};
+		&(struct traefik_input){in->task->n_labels, in->task->labels, "marathon", .needs_hosts = true})};
 	const char *guards;
 
 	if (!r.all.n) {
@@ -520,6 +520,7 @@ static struct label_routers read_traefik(const struct labels_input *in, struct l
 		if (r.all.list[i].router.fault)
 			continue;
 		p->routed = !p->n_hosts;
+		p->waits = (!p->groups || p->waits) && r.all.list[i].router.is_recent;
 		p->groups = str_or(p->groups, TRAEFIK_GROUP);
 	}
 	return r;

@@ -44,6 +44,7 @@ struct label_port {
 	const char *address;         /* where it does so; NULL: everywhere */
 	json_object *backend;        /* options, as a pool's backend has them; NULL: none */
 	bool routed;                 /* routers of Traefik lead to it, in place of `hosts` */
+	bool waits; /* only routers publish it, and 0.11.0 has left all of them out */
 	const char *guards; /* the application's routers as text, if they need more than HTTP; else NULL */
 };
 

@@ -18,6 +18,7 @@ struct outcome {
 	enum wish_action action;
 	/* This serves the requests if `action` is WISH_SERVES, and is NULL otherwise. */
 	const void *target;
+	const char *steps; /* Those of the router that serves them, or NULL. */
 };
 
 /* A path prefix that some route of a host names. For HTTP and for HTTPS, `best` is the route that wins the requests for
@@ -38,6 +39,7 @@ struct host {
 	size_t n_claims, n_points;
 	struct routing_claim *claims;
 	struct point *points;
+	const struct routing_claim *for_all; /* A claim that serves the names that nobody has, or NULL. */
 };
 
 static const char *path_of(const struct routing_claim *c)
@@ -84,8 +86,8 @@ static bool beats(const struct routing_claim *c, const struct routing_claim *oth
 {
 	bool longer = strlen(c->route) > strlen(other->route);
 
-	if (c->by_pattern && strcmp(c->owner, other->owner) != 0)
-		return false;
+	if ((c->by_pattern || other->by_pattern) && strcmp(c->owner, other->owner) != 0)
+		return !c->by_pattern;
 	if (c->verdict.yields != other->verdict.yields)
 		return other->verdict.yields;
 	if (strcmp(c->owner, other->owner) != 0 || (!c->router && !other->router))
@@ -95,6 +97,11 @@ static bool beats(const struct routing_claim *c, const struct routing_claim *oth
 	if (rank_of(c) != rank_of(other))
 		return rank_of(c) > rank_of(other);
 	return longer;
+}
+
+static struct outcome served_by(const struct routing_claim *c)
+{
+	return (struct outcome){WISH_SERVES, c->target, c->router ? c->router->steps : NULL};
 }
 
 static bool is_closed_by(const struct routing_claim *c, const struct routing_claim *other)
@@ -114,7 +121,7 @@ static void decide(struct point *p)
 	if (!serves(tls) || (tls->verdict.schemes & ROUTER_HTTP && is_closed_by(tls, plain)))
 		p->outcomes[TLS] = closed;
 	else
-		p->outcomes[TLS] = (struct outcome){WISH_SERVES, tls->target};
+		p->outcomes[TLS] = served_by(tls);
 	/* If the same owner's router for HTTPS was rejected, for example because it needs a login, refuse HTTP, too.
 	 * The path is hardly meant to be open by HTTP: Traefik's entry point may have redirected all HTTP. */
 	p->outcomes[PLAIN] = closed;
@@ -123,7 +130,7 @@ static void decide(struct point *p)
 	if (redirects)
 		p->outcomes[PLAIN] = (struct outcome){WISH_REDIRECTS};
 	else if (serves(plain))
-		p->outcomes[PLAIN] = (struct outcome){WISH_SERVES, plain->target};
+		p->outcomes[PLAIN] = served_by(plain);
 }
 
 static struct point *add_point(struct host *h, const char *path)
@@ -161,23 +168,30 @@ static void find_points(struct host *h)
 
 static bool are_equal(struct outcome a, struct outcome b)
 {
-	return a.action == b.action && a.target == b.target;
+	return a.action == b.action && a.target == b.target && str_equal(a.steps, b.steps);
 }
 
-static bool has_closed_route(const struct host *h)
+static void emit(const struct host *h, const char *route, const char *steps, const void *target)
+{
+	h->found(h->userdata, (struct wish_route){route, steps}, target);
+}
+
+/* Returns whether the host has a route that only those with a scheme can express. */
+static bool needs_schemes(const struct host *h)
 {
 	for (const struct routing_claim *c = h->claims; c < h->claims + h->n_claims; c++)
-		if (!is_open(c))
+		if (!is_open(c) || c->by_pattern ||
+			(c->router && (c->router->steps || str_ends_with(c->route, ROUTER_PATH_END))))
 			return true;
 	return false;
 }
 
 /* Passes the host's routes that name no scheme (HTTP or HTTPS) to the callback. A host without Traefik routers needs no
  * others. These routes cannot block a path, and HAProxy follows them while its map, which changes entry by entry, lacks
- * the host's "/" for HTTP. So the routes of routers are left out if any path of the host must be blocked. */
+ * the host's "/" for HTTP. So the routes of routers are left out if any of them needs a scheme. */
 static void emit_routes_without_scheme(const struct host *h)
 {
-	bool guarded = has_closed_route(h);
+	bool guarded = needs_schemes(h);
 
 	for (const struct point *p = h->points; p < h->points + h->n_points; p++) {
 		const struct routing_claim *c = p->best[serves(p->best[TLS]) ? TLS : PLAIN];
@@ -185,7 +199,7 @@ static void emit_routes_without_scheme(const struct host *h)
 		if (serves(c) && (!c->router || !guarded) && strcmp(path_of(c), p->path) == 0 &&
 			(p->outcomes[TLS].target == c->target ||
 				p->outcomes[PLAIN].target == c->target))
-			h->found(h->userdata, c->route, c->target);
+			emit(h, c->route, NULL, c->target);
 	}
 }
 
@@ -200,7 +214,8 @@ static const void *find_enclosing_target(
 	return p ? p->outcomes[scheme].target : any;
 }
 
-static void emit_routes_by_scheme(const struct host *h)
+/* Returns false if there are none, because nothing is served. */
+static bool emit_routes_by_scheme(const struct host *h)
 {
 	const void *any = NULL;
 
@@ -211,10 +226,24 @@ static void emit_routes_by_scheme(const struct host *h)
 			struct outcome o = p->outcomes[s];
 
 			if (!p->parent || !are_equal(o, p->parent->outcomes[s]))
-				h->found(h->userdata,
-					wish_mark(h->arena, o.action, h->name, s == TLS, p->path),
-					find_enclosing_target(p, s, any));
+				emit(h, wish_mark(h->arena, o.action, h->name, s == TLS, p->path),
+					o.steps, find_enclosing_target(p, s, any));
 		}
+	return any;
+}
+
+static bool only_reserves(const struct routing_claim *c)
+{
+	return !c->router && !c->target;
+}
+
+/* Returns whether the owner of a router without a host is the only one that has this name. */
+static bool is_for_all(const struct host *h)
+{
+	for (size_t i = 0; h->for_all && i < h->n_claims; i++)
+		if (!h->claims[i].by_pattern && strcmp(h->claims[i].owner, h->for_all->owner) != 0)
+			return false;
+	return h->for_all;
 }
 
 /* Drops the claims that apply to neither HTTP nor HTTPS, and those whose owner serves nothing at this host. Returns
@@ -227,12 +256,14 @@ static bool filter_claims(struct host *h)
 
 	strset_init(&owners, h->arena);
 	for (size_t i = 0; i < h->n_claims; i++)
-		if (serves(&h->claims[i]))
+		if (serves(&h->claims[i]) && !h->claims[i].by_pattern)
 			(void)strset_number(&owners, h->claims[i].owner);
+	if (is_for_all(h))
+		(void)strset_number(&owners, h->for_all->owner);
 	for (size_t i = 0; i < h->n_claims; i++) {
 		const struct routing_claim *c = &h->claims[i];
 
-		if (!c->verdict.schemes ||
+		if (!c->verdict.schemes || only_reserves(c) ||
 			strset_find(&owners, c->owner, strlen(c->owner)) == STRSET_NONE)
 			continue;
 		has_routers |= c->router != NULL;
@@ -248,8 +279,7 @@ static void emit_upgrade(const struct host *h)
 	const struct routing_claim *c = h->points->best[PLAIN];
 
 	if (c && c->upgrades && c->target && h->points->outcomes[TLS].target == c->target)
-		h->found(
-			h->userdata, arena_printf(h->arena, "%s" WISH_UPGRADE, h->name), c->target);
+		emit(h, arena_printf(h->arena, "%s" WISH_UPGRADE, h->name), NULL, c->target);
 }
 
 static void resolve_host(struct host *h)
@@ -262,8 +292,12 @@ static void resolve_host(struct host *h)
 	if (has_routers &&
 		(h->n_points > 1 ||
 			!are_equal(h->points->outcomes[PLAIN], h->points->outcomes[TLS]) ||
-			has_closed_route(h)))
-		emit_routes_by_scheme(h);
+			needs_schemes(h)) &&
+		emit_routes_by_scheme(h))
+		return;
+	if (h->for_all && strcmp(h->name, ROUTER_ALL_HOSTS) != 0)
+		emit(h, wish_with_action(h->arena, WISH_CLOSES, arena_printf(h->arena, "%s" WISH_OWN, h->name)),
+			NULL, h->for_all->target);
 }
 
 static int compare_claims(const void *pa, const void *pb)
@@ -276,7 +310,7 @@ static int compare_claims(const void *pa, const void *pb)
 
 /* Adds the claims with a wildcard host that match this host. Rejected routers with `is_weak`, such as those for an
  * unknown entry point of Traefik, are skipped because they would block too much: a dashboard for the LAN claims /api of
- * all hosts. */
+ * all hosts. Among the names that nobody has, each pattern may match. */
 static void add_patterns(struct host *h, const struct routing_claim *patterns, size_t n)
 {
 	struct routing_claim *all = NULL;
@@ -284,11 +318,13 @@ static void add_patterns(struct host *h, const struct routing_claim *patterns, s
 	for (const struct routing_claim *c = patterns; c < patterns + n; c++) {
 		AUTO_FREE char *pattern = xstrndup(c->route, strcspn(c->route, "/"));
 
-		if (c->verdict.is_weak || !traefik_host_fits(pattern, h->name))
+		if (c->verdict.is_weak || (*h->name != '*' && !traefik_host_fits(pattern, h->name)))
 			continue;
 		if (!all) {
 			all = arena_array(h->arena, h->n_claims + n, sizeof(*all));
-			h->claims = memcpy(all, h->claims, h->n_claims * sizeof(*all));
+			for (size_t i = 0; i < h->n_claims; i++)
+				all[i] = h->claims[i];
+			h->claims = all;
 		}
 		all[h->n_claims] = *c;
 		all[h->n_claims].by_pattern = true;
@@ -298,10 +334,35 @@ static void add_patterns(struct host *h, const struct routing_claim *patterns, s
 		qsort(all, h->n_claims, sizeof(*all), compare_claims);
 }
 
+static bool are_alike(const struct routing_claim *a, const struct routing_claim *b)
+{
+	return strcmp(a->route, b->route) == 0 && strcmp(a->owner, b->owner) == 0 && a->router &&
+	       b->router && strcmp(a->router->name, b->router->name) == 0 &&
+	       priority_of(a) == priority_of(b) && a->verdict.fault == b->verdict.fault &&
+	       a->verdict.schemes == b->verdict.schemes && a->verdict.is_weak == b->verdict.is_weak;
+}
+
+/* Each replica of a service repeats its claims. Moves the first of each to the front, and returns their number. */
+static size_t drop_repeats(struct routing_claim *claims, size_t n)
+{
+	size_t n_kept = 0;
+
+	for (size_t i = 0; i < n && n_kept <= PATTERNS_MAX; i++) {
+		size_t k = 0;
+
+		while (k < n_kept && !are_alike(&claims[k], &claims[i]))
+			k++;
+		if (k == n_kept && !only_reserves(&claims[i]))
+			claims[n_kept++] = claims[i];
+	}
+	return n_kept;
+}
+
 void routing_resolve(struct arena *arena, struct routing_claim *claims, size_t n,
 	const struct router_policy *policy, routing_found_t found, void *userdata)
 {
-	size_t n_patterns = 0;
+	const struct routing_claim *for_all = NULL;
+	size_t n_patterns = 0, n_counted;
 
 	for (size_t i = 0; i < n; i++) {
 		claims[i].order = i;
@@ -315,16 +376,29 @@ void routing_resolve(struct arena *arena, struct routing_claim *claims, size_t n
 	/* Sorting has put the claims with a wildcard host first. */
 	while (n_patterns < n && *claims[n_patterns].route == '*')
 		n_patterns++;
+	n_counted = drop_repeats(claims, n_patterns);
+	/* A router that is left out may be among those that do not count. */
+	for (size_t i = 0; i < n_counted && n_counted <= PATTERNS_MAX && !for_all; i++)
+		for_all = serves(&claims[i]) ? &claims[i] : NULL;
+	n_counted = n_counted < PATTERNS_MAX ? n_counted : PATTERNS_MAX;
 	for (size_t i = n_patterns, end = i; i < n; i = end) {
 		size_t n_name = strcspn(claims[i].route, "/");
-		struct host h;
+		struct host h = {arena, found, userdata, arena_strndup(arena, claims[i].route, n_name),
+			.claims = &claims[i], .for_all = for_all};
+		bool is_wanted = false;
 
-		while (end < n && strncmp(claims[end].route, claims[i].route, n_name + 1) == 0)
-			end++;
-		h = (struct host){arena, found, userdata,
-			arena_strndup(arena, claims[i].route, n_name), end - i,
-			.claims = &claims[i]};
-		add_patterns(&h, claims, n_patterns < PATTERNS_MAX ? n_patterns : PATTERNS_MAX);
+		for (; end < n && strncmp(claims[end].route, claims[i].route, n_name + 1) == 0; end++)
+			is_wanted |= !only_reserves(&claims[end]);
+		h.n_claims = end - i;
+		if (!is_wanted && is_for_all(&h))
+			continue;
+		add_patterns(&h, claims, n_counted);
+		resolve_host(&h);
+	}
+	if (for_all) {
+		struct host h = {arena, found, userdata, ROUTER_ALL_HOSTS, .for_all = for_all};
+
+		add_patterns(&h, claims, n_counted);
 		resolve_host(&h);
 	}
 }

@@ -7,10 +7,13 @@
  *
  * A router that the pool may not publish still wins its requests, and no application gets them. Otherwise the router of
  * the whole site would serve the pages that it protects. This holds only on hosts where its owner publishes something.
- * The exception is a router that only adds a condition, such as a header (router_judge()). Pure.
+ * The exception is a router that only adds a condition, such as a header (router_judge()).
+ *
+ * A router without a host competes at each host of its owner, and gets the names for which nobody has a claim. Pure.
  */
 #include <stddef.h>
 
+#include "agent/ingress/labels/wish.h"
 #include "agent/traefik/router.h"
 
 struct routing_claim {
@@ -20,7 +23,8 @@ struct routing_claim {
 	const struct router *router;
 	/* Who makes the claim. Priorities count only among the routers of one owner. */
 	const char *owner;
-	/* The caller's object that serves the route, such as a VIP; NULL if nothing serves it. */
+	/* The caller's object that serves the route, such as a VIP; NULL if nothing serves it. A claim with
+	 * neither a router nor a target only says that the owner has the host name. */
 	const void *target;
 	bool upgrades; /* The claim comes from vipd.host; see WISH_UPGRADE. */
 	/* Only routing_resolve() uses the fields below. */
@@ -31,7 +35,7 @@ struct routing_claim {
 
 /* This callback gets each resulting route, and the target whose wish is to list it. The route is allocated in the
  * arena. */
-typedef void (*routing_found_t)(void *userdata, const char *route, const void *target);
+typedef void (*routing_found_t)(void *userdata, struct wish_route route, const void *target);
 
 /* Decides among the claims, and calls `found` with each resulting route. Of equal claims the first wins. It reorders
  * `claims`. */

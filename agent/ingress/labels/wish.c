@@ -5,7 +5,9 @@
 #include <stdio.h>
 
 #include "agent/base/arena.h"
+#include "agent/base/strset.h"
 #include "agent/base/util.h"
+#include "agent/traefik/router.h"
 #include "ipvs/model.h"
 
 static const char *const actions[] = {
@@ -79,14 +81,13 @@ const char *wish_key_for(struct arena *arena, const char *host, bool tls, const 
 		if ((n == 1 || n == 2) && strchr("/\\;", c[n + 1]))
 			return NULL;
 	}
-	return wish_mark(arena, WISH_SERVES, host, tls, clean);
+	return wish_mark(arena, WISH_SERVES, host, tls, arena_printf(arena, "%s%s", clean, ROUTER_PATH_END));
 }
 
-/* It becomes part of a command, and of a line in a file: "example.com/api". */
-static const char *check_route(const char *text)
+const char *wish_check_route(const char *text)
 {
 	static const char good[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-				   "-._/~%+,=:@";
+				   "-._/~%+,=:@*";
 
 	return strchr(text, '/') && !text[strspn(text, good)] ? NULL : "is no host with a path";
 }
@@ -100,7 +101,7 @@ static const char *check_address(const char *text)
 
 static const struct field fields[] = {
 	{"routes", FIELD_LIST, offsetof(struct wish, routes), offsetof(struct wish, n_routes),
-		.check = check_route},
+		.check = wish_check_route},
 	{"port", FIELD_NUMBER, offsetof(struct wish, port), .max = 65535},
 	{"address", FIELD_TEXT, offsetof(struct wish, address), .check = check_address},
 	{"certificate", FIELD_TEXT, offsetof(struct wish, certificate)},
@@ -135,6 +136,40 @@ void wish_done(struct wish *w)
 {
 	free(w->document.error);
 	document_done(&w->document);
+}
+
+static int compare_routes(const void *a, const void *b)
+{
+	return strcmp(((const struct wish_route *)a)->route, ((const struct wish_route *)b)->route);
+}
+
+void wish_add_routers(json_object **backend, struct wish_route *routes, size_t n)
+{
+	json_object *copy = NULL, *o, *places, *lists;
+	struct arena *arena;
+	struct strset known;
+	size_t first = 0;
+
+	while (first < n && !routes[first].steps)
+		first++;
+	if (first == n)
+		return;
+	qsort(routes, n, sizeof(*routes), compare_routes);
+	strset_init(&known, arena = arena_new_small());
+	if (json_object_deep_copy(*backend, &copy, NULL) < 0)
+		copy = json_object_new_object();
+	json_object_put(*backend);
+	json_object_object_add(*backend = copy, WISH_ROUTERS, o = json_object_new_object());
+	json_object_object_add(o, "routes", places = json_object_new_object());
+	json_object_object_add(o, "steps", lists = json_object_new_array());
+	for (const struct wish_route *r = routes; r < routes + n; r++)
+		if (wish_is_marked(r->route) && wish_action_of(r->route) == WISH_SERVES)
+			json_object_object_add(places, r->route,
+				json_object_new_int(r->steps ? (int)strset_number(&known, r->steps) : -1));
+	for (size_t i = 0; i < known.n; i++)
+		json_object_array_add(lists, json_tokener_parse(known.strings[i]));
+	strset_done(&known);
+	arena_free(arena);
 }
 
 char *wish_write(const char *const *routes, size_t n_routes, int port, const char *address,

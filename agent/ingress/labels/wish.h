@@ -40,6 +40,8 @@ bool wish_is_marked(const char *route);
 bool wish_has_scheme(const char *route, bool tls);
 /* The route without its scheme, if it serves requests; otherwise NULL. */
 const char *wish_unmark(struct arena *arena, const char *route);
+/* What is wrong with a route, which becomes part of a command and of a line in a file; NULL: nothing. */
+const char *wish_check_route(const char *route);
 /* What HAProxy looks for among marked routes; NULL: the path has "." or "..", which could lead out of a route. */
 const char *wish_key_for(struct arena *arena, const char *host, bool tls, const char *path);
 
@@ -52,6 +54,26 @@ static inline bool wish_is_upgrade(const char *route)
 {
 	return strcmp(route + strcspn(route, ":/"), WISH_UPGRADE) == 0;
 }
+
+/*
+ * The marked routes of the host "*" are for the names that nobody has. While there are any, each host that is known and
+ * has no marked routes has the closed route "example.com:HTTP-OWN/", which no request matches.
+ */
+#define WISH_OWN ":HTTP-OWN/"
+
+/*
+ * If routers have middlewares, `backend` has this key, which is not for a pool's document:
+ *
+ *	"routers": {"routes": {"example.com:HTTP/": 0, "example.com:HTTP/api": -1}, "steps": [[{"addprefix.prefix": "/v2"}]]}
+ *
+ * Each route has the place of its router's steps (traefik/router.h), or -1. A route comes after those that it begins with.
+ */
+#define WISH_ROUTERS "routers"
+struct wish_route {
+	const char *route, *steps; /* `steps` may be NULL */
+};
+/* If a route has steps, this sorts the routes, and replaces *backend, which may be NULL, by a copy with that key. */
+void wish_add_routers(json_object **backend, struct wish_route *routes, size_t n);
 
 struct wish {
 	size_t n_routes;

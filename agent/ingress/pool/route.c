@@ -31,18 +31,35 @@ static char *plain_path(const char *path)
 	return plain;
 }
 
+static bool host_matches(const struct pool_route *e, const struct route_request *r)
+{
+	bool wild = pool_route_is_wild(e);
+	const char *host = wild ? strchrnul(r->host, '.') : r->host;
+	size_t n = strlen(host) - str_ends_with(host, ".");
+
+	return (!e->host_eq || (strncmp(host, e->host_eq + wild, n) == 0 && !e->host_eq[wild + n])) &&
+	       (!e->host_reg || pattern_matches(e->host_reg, r->host_and_port));
+}
+
+bool route_names_host(const struct pool *p, const struct route_request *r)
+{
+	const struct pool_haproxy *h = p->haproxy;
+
+	for (const struct pool_frontend *f = h->frontends; f < h->frontends + h->n_frontends; f++)
+		for (const struct pool_route *e = f->link->routes; e && e < f->link->routes + f->link->n_routes; e++)
+			if ((e->host_eq || e->host_reg) && host_matches(e, r))
+				return true;
+	return false;
+}
+
 static const struct pool_route *find(const struct pool_frontend *f, const struct route_request *r, bool wild)
 {
 	AUTO_FREE char *plain = f->of_sites && r->path ? plain_path(r->path) : NULL;
-	AUTO_FREE char *host = xstrndup(r->host, strlen(r->host) - str_ends_with(r->host, "."));
 
 	for (size_t i = 0; i < f->link->n_routes; i++) {
 		const struct pool_route *e = &f->link->routes[i];
 
-		if (pool_route_is_wild(e) == wild &&
-			(!e->host_eq || strcmp(wild ? strchrnul(host, '.') : host, e->host_eq + wild) == 0) &&
-			(!e->host_reg || pattern_matches(e->host_reg, r->host_and_port)) &&
-			path_matches(e, plain ? plain : r->path))
+		if (pool_route_is_wild(e) == wild && host_matches(e, r) && path_matches(e, plain ? plain : r->path))
 			return e;
 	}
 	return NULL;

@@ -14,5 +14,7 @@ struct route_request {
 const struct pool_route *route_find(const struct pool_frontend *f, const struct route_request *r);
 /* The same among the rules with a wildcard, which that one skips. */
 const struct pool_route *route_find_wild(const struct pool_frontend *f, const struct route_request *r);
+/* Whether any rule of the pool names the request's host, whatever its port and path. */
+bool route_names_host(const struct pool *p, const struct route_request *r);
 /* Whether the client is sent to HTTPS instead. */
 bool route_redirects(const struct pool_frontend *f, const struct route_request *r);

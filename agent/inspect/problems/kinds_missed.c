@@ -32,10 +32,17 @@ static void find_missed(const struct daemon *d, struct problems *to)
 
 	missed_each(d, collect, &c);
 	for (size_t i = 0; i < c.n; i++) {
+		const struct rejection *cause = missed_find_cause(d, c.names[i]);
 		struct problem *p = problem_add(to, c.names[i],
-			"%s is gone, but clients on %s still look it up", c.names[i],
-			problem_names(to, &c.hosts[i]));
+			cause ? "%s is left out, but clients on %s look it up"
+			      : "%s is gone, but clients on %s still look it up",
+			c.names[i], problem_names(to, &c.hosts[i]));
 
+		if (cause) {
+			p->evidence = arena_printf(to->arena, "service %s: %s", cause->task, cause->detail);
+			p->fix = problem_copy(to, cause->fix) ?: "correct its tags or labels";
+			continue;
+		}
 		p->fix = arena_printf(to->arena,
 			"offer it again, or change these clients; to dismiss it: vipctl forget %s",
 			c.names[i]);

@@ -64,37 +64,6 @@ static void find_shared(const struct daemon *d, struct problems *to)
 		"VIPs have containers of several projects");
 }
 
-static bool is_of_project(const struct rejection *r)
-{
-	return task_id_is_service(r->task) && strcmp(r->key, REJECT_KEY_PROJECT) == 0;
-}
-
-static void find_refused_projects(const struct daemon *d, struct problems *to)
-{
-	const struct vip_table *t = d->intake.table;
-	const struct rejection *first = NULL;
-	struct problem group = {0}, *p;
-	struct strset names;
-
-	strset_init(&names, to->arena);
-	for (size_t i = 0; t && i < t->n_rejections; i++) {
-		const struct rejection *r = &t->rejections[i];
-
-		if (!is_of_project(r) || strset_number(&names, r->value) < group.n_all)
-			continue;
-		first = first ?: r;
-		problem_note(to, &group, r->value);
-	}
-	strset_done(&names);
-	if (!first)
-		return;
-	p = problem_add_group(to, &group, "", "");
-	p->text = arena_printf(to->arena, "%s: %.*s", problem_names(to, &group),
-		(int)strcspn(first->detail, "(") - !!strchr(first->detail, '('), first->detail);
-	p->evidence = arena_printf(to->arena, "service %s", first->task);
-	p->fix = problem_copy(to, first->fix) ?: p->fix;
-}
-
 static void find_crashing(const struct daemon *d, struct problems *to)
 {
 	problem_add_group(to, &problems_tally(d, to)->crashing,
@@ -220,8 +189,6 @@ const struct problem_kind kinds_of_vips[] = {
 	{"vip-disputed", "vips", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_disputed,
 		"the backends of a VIP disagree about an option",
 		"give all of them the same; vipctl vip NAME shows the options of each"},
-	{"project-refused", "labels", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_refused_projects,
-		"a container is refused a name that another project had", "vipctl why NAME"},
 	{"project-shared", "labels", SEVERITY_WARNING, PROBLEM_ANYWHERE, find_shared,
 		"containers of several projects share a VIP", STANDING_PROJECTS_FIX},
 	{"vip-withdrawn", "vips", SEVERITY_WARNING, PROBLEM_NO_EVENT | PROBLEM_ANYWHERE,

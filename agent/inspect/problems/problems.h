@@ -142,7 +142,7 @@ json_object *problems_to_json(const struct problems *p);
 extern const struct problem_kind kinds_of_primaries[], kinds_of_vips[], kinds_of_sources[],
 	kinds_of_kernel[], kinds_of_cluster[], kinds_of_pools[], kinds_of_node[], kinds_of_link[],
 	kinds_of_routing[], kinds_of_shortages[], kinds_of_sites[], kinds_of_dcos[];
-extern const struct problem_kind kinds_of_missed[];
+extern const struct problem_kind kinds_of_missed[], kinds_of_labels[];
 
 /* Adds a problem whose text is a sentence without a full stop. `object` is NULL if the problem
  * concerns the whole node. The result is valid until the next problem is added. Texts that the

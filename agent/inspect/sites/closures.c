@@ -19,7 +19,7 @@
 struct search {
 	struct arena *arena;
 	const struct pool *pool;
-	const struct strset *wanted;
+	const struct host_routes *routes;
 	struct closures found;
 };
 
@@ -38,12 +38,21 @@ static void add(struct search *s, struct closure c)
 
 /* ---- routers ---- */
 
-static void add_router(struct search *s, const struct rejection *r, const char *host)
+static void add_router(struct search *s, const struct rejection *r, const char *host, bool is_mistake)
 {
 	add(s, (struct closure){arena_strdup(s->arena, host),
 		       arena_printf(s->arena, "%s %s, %s: %s", task_id_noun(r->task), r->task,
 			       r->key, r->detail),
-		       arena_strdup(s->arena, str_or(r->fix, "correct the label"))});
+		       arena_strdup(s->arena, str_or(r->fix, "correct the label")), .is_of_router = true,
+		       .is_mistake = is_mistake});
+}
+
+static bool lacks_route(const struct search *s, const struct rejection *r, const char *host, const char *path)
+{
+	const char *route = arena_printf(s->arena, "%s/%s", host, path);
+
+	return (r->lacking & ROUTER_HTTP && vips_close(s->routes, route, false)) ||
+	       (r->lacking & ROUTER_HTTPS && vips_close(s->routes, route, true));
 }
 
 /* A router closes the hosts that it names. It is also the cause for each host that it matches, and that another router
@@ -51,6 +60,7 @@ static void add_router(struct search *s, const struct rejection *r, const char *
 static void look_at_router(struct search *s, const struct rejection *r)
 {
 	AUTO_FREE char *routes = xstrdup(r->value);
+	const struct strset *wanted = &s->routes->wanted;
 	char *rest = routes, *path;
 
 	while ((path = strsep(&rest, " "))) {
@@ -58,13 +68,27 @@ static void look_at_router(struct search *s, const struct rejection *r)
 
 		if (!path)
 			continue;
-		if (*pattern != '*' && (r->closes || strset_find(s->wanted, pattern,
-							     strlen(pattern)) != STRSET_NONE))
-			add_router(s, r, pattern);
-		for (size_t i = 0; *pattern == '*' && r->closes && i < s->wanted->n; i++)
-			if (traefik_host_fits(pattern, s->wanted->strings[i]))
-				add_router(s, r, s->wanted->strings[i]);
+		if (r->lacking) {
+			add_router(s, r, pattern, lacks_route(s, r, pattern, path));
+			continue;
+		}
+		if (*pattern != '*' &&
+			(r->closes || strset_find(wanted, pattern, strlen(pattern)) != STRSET_NONE))
+			add_router(s, r, pattern, false);
+		for (size_t i = 0; *pattern == '*' && r->closes && i < wanted->n; i++)
+			if (traefik_host_fits(pattern, wanted->strings[i]))
+				add_router(s, r, wanted->strings[i], false);
 	}
+}
+
+/* ---- services with vipd.host ---- */
+
+static void look_at_service(struct search *s, const struct rejection *r)
+{
+	for (const char *at = r->routes; (at = options_next_route(at));)
+		add(s, (struct closure){arena_strndup(s->arena, at, strcspn(at, "/ ")),
+			       arena_printf(s->arena, "service %s: %s", r->task, r->detail),
+			       arena_strdup(s->arena, str_or(r->fix, "correct the label"))});
 }
 
 /* ---- applications that have gone ---- */
@@ -106,20 +130,22 @@ static void look_at_gone(struct search *s, const struct vip_owner *gone, const s
 }
 
 struct closures closures_find(struct arena *arena, const struct pool *p,
-	const struct vip_table *table, const struct left_out *left_out, const struct strset *wanted)
+	const struct vip_table *table, const struct left_out *left_out, const struct host_routes *routes)
 {
 	const struct vip_table *services = table && left_out->n ? table->pools : NULL;
 	AUTO_FREE char *prefix = xasprintf("%s" GRANT_MARK, p->name);
-	bool has_routers = vips_are_published_by(p) & VIPS_OF_TRAEFIK;
-	struct search s = {arena, p, wanted};
+	unsigned int kinds = vips_are_published_by(p);
+	struct search s = {arena, p, routes};
 
 	for (size_t i = 0; services && i < services->n_left; i++)
 		if (services->left[i].wish && services->left[i].name &&
 			str_starts_with(services->left[i].name, prefix))
 			look_at_gone(&s, &services->left[i], left_out);
-	for (size_t i = 0; has_routers && i < left_out->n; i++)
+	for (size_t i = 0; kinds & VIPS_OF_TRAEFIK && i < left_out->n; i++)
 		if (left_out->list[i].reason == REJECT_ROUTER)
 			look_at_router(&s, &left_out->list[i]);
+	for (size_t i = 0; kinds & VIPS_OF_HOST && table && i < table->n_rejections; i++)
+		look_at_service(&s, &table->rejections[i]);
 	return s.found;
 }
 

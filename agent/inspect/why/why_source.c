@@ -357,7 +357,10 @@ static char *places_of(const struct wish *w)
 		if (!wish_is_any_case(w->routes[i]))
 			(void)strset_number(&routes, wish_unmark(arena, w->routes[i]));
 	for (size_t i = 0; i < routes.n && i < ROUTES_SHOWN; i++)
-		fprintf(out, "%s%s", i ? ", " : "", routes.strings[i]);
+		fprintf(out, "%s%.*s", i ? ", " : "",
+			(int)(strlen(routes.strings[i]) -
+				(str_ends_with(routes.strings[i], ROUTER_PATH_END) ? strlen(ROUTER_PATH_END) : 0)),
+			routes.strings[i]);
 	if (routes.n > ROUTES_SHOWN)
 		fprintf(out, " and %zu more", routes.n - ROUTES_SHOWN);
 	strset_done(&routes);

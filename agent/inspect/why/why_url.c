@@ -193,12 +193,28 @@ static const char *bare_host(const struct walk *w, const struct request *r)
 	return arena_strndup(w->arena, r->host, strlen(r->host) - str_ends_with(r->host, "."));
 }
 
+/* The host by which the pool looks the request up: its own, or "*" if nobody has that. */
+static const char *site_of(
+	const struct walk *w, const struct pool *pool, const struct host_routes *vips, const struct request *r)
+{
+	const struct vip_table *table = w->in->table;
+	const char *host = bare_host(w, r);
+
+	if (!pool_serves_all_hosts(pool) ||
+		!look_up(table, pool, vips, ROUTER_ALL_HOSTS ":HTTP/").vip ||
+		look_up(table, pool, vips, arena_printf(w->arena, "%s:HTTP/", host)).vip ||
+		look_up(table, pool, vips, arena_printf(w->arena, "%s" WISH_OWN, host)).vip ||
+		route_names_host(pool, &(struct route_request){r->host, r->host_and_port}))
+		return host;
+	return ROUTER_ALL_HOSTS;
+}
+
 static struct published look_up_request(
 	const struct walk *w, const struct place *p, const struct host_routes *vips, const struct request *r)
 {
 	const struct vip_table *table = w->in->table;
 	const struct pool *pool = p->pool;
-	const char *host = bare_host(w, r);
+	const char *host = site_of(w, pool, vips, r);
 	struct published exact, loose = {0}, marked;
 
 	marked = look_up(table, pool, vips, wish_key_for(w->arena, host, false, "/"));
@@ -864,14 +880,15 @@ static bool check_routers(
 			instead.vip && instead.action == WISH_SERVES});
 }
 
-/* Returns whether the request has no backend because an application that has gone keeps the host name. */
-static bool check_kept_name(struct walk *w, const struct place *p, const struct request *r)
+/* Returns whether the request has no backend because an application that has gone keeps the host name, or because the
+ * service with that name is left out. */
+static bool check_closure(struct walk *w, const struct place *p, const struct request *r)
 {
 	const struct site_standing *s = w->in->sites ? sites_find(w->in->sites, p->pool->name, bare_host(w, r)) : NULL;
 	const struct closure *c = s ? s->site->closure : NULL;
 	const struct route_request seen = seen_by(frontend_of(p), r);
 
-	if (!c || !c->until || route_find(frontend_of(p), &seen))
+	if (!c || c->is_of_router || route_find(frontend_of(p), &seen))
 		return false;
 	step(w, SEVERITY_ERROR, c->fix, "%s", closure_say(w->arena, c, time(NULL)));
 	return true;
@@ -1070,7 +1087,7 @@ static void follow(struct walk *w, const struct place *p, const struct request *
 		return;
 	}
 	begin_check(w, "rule");
-	if (check_kept_name(w, p, r))
+	if (check_closure(w, p, r))
 		return;
 	if (check_routers(w, p, r, found.vip) && !f->link->default_backend && !route_find_wild(f, &seen))
 		return;

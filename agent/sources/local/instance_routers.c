@@ -63,11 +63,16 @@ static uint16_t find_port(const struct reading *r, const struct tagged *i, struc
 	struct outer_port outer = instance_find_outer(r, i, port, IPPROTO_TCP);
 	enum router_fault fault = port && i->is_container ? ROUTER_NOT_PUBLISHED : ROUTER_NO_PORT;
 
-	if (t->port && t->is_port_outdated && i->lowest_port && port != i->lowest_port)
-		fault = ROUTER_OUTDATED;
-	else if (!outer.why)
+	/* Traefik ignores the old label, so it only serves to confirm a guess. */
+	if (t->port && t->is_port_outdated &&
+		(i->lowest_port ? port != i->lowest_port : !i->is_container && outer.why)) {
+		t->port = t->port_label = NULL;
+		t->router.is_recent = true;
+		return find_port(r, i, t, otherwise);
+	}
+	if (!outer.why)
 		return port;
-	else if (outer.address)
+	if (outer.address)
 		fault = ROUTER_PORT_ADDRESS;
 	else if (!port && !t->port)
 		fault = ROUTER_WHICH_PORT;
@@ -92,8 +97,8 @@ struct group {
 	uint16_t port;
 	bool is_of_vip;
 	const char *routers, *routes;
-	/* The routers' entry points, middlewares, TLS and priorities. Containers that differ in these must not share a
-	 * VIP. */
+	/* The routers' entry points, guards, TLS and priorities. Containers that differ in these must not share a VIP.
+	 * Two releases that differ only in headers or redirects do. */
 	const char *conditions;
 };
 
@@ -104,9 +109,9 @@ static void join(struct arena *arena, struct group *g, const struct traefik_rout
 	g->routers = router_format(arena, g->routers, router);
 	for (size_t k = 0; k < router->n_routes; k++)
 		g->routes = arena_printf(arena, "%s %s", g->routes, router->routes[k]);
-	if (*router->entry_points || *router->middlewares || router->tls)
+	if (*router->entry_points || *t->guards || router->tls)
 		g->conditions = arena_printf(arena, "%s %s;%s;%d", g->conditions,
-			router->entry_points, router->middlewares, router->tls);
+			router->entry_points, t->guards, router->tls);
 	if (t->has_priority)
 		g->conditions = arena_printf(arena, "%s %" PRId64, g->conditions, router->priority);
 }
@@ -133,18 +138,21 @@ static void shorten(struct arena *arena, struct traefik_routers *all)
 		all->n--;
 }
 
-struct instance_routers instance_read_routers(
-	const struct reading *r, const struct tagged *i, uint16_t of_vip, uint16_t said)
+struct instance_routers instance_read_routers(const struct reading *r, const struct tagged *i,
+	uint16_t of_vip, uint16_t said, bool is_unusable)
 {
 	struct traefik_routers all = traefik_read(r->arena,
 		&(struct traefik_input){i->n_tags, i->tags, i->provider, default_service(r, i)});
 	struct instance_routers found = {.has_routes = traefik_has_routes(&all),
+		.middlewares = all.middlewares,
 		.list = arena_array(r->arena, all.n + 1, sizeof(*found.list))};
 	struct group *groups = arena_array(r->arena, all.n + 1, sizeof(*groups));
 	uint16_t *ports = arena_array(r->arena, all.n + 1, sizeof(*ports));
 
 	for (size_t k = 0; k < all.n; k++)
-		if (traefik_needs_port(&all.list[k].router))
+		if (traefik_needs_port(&all.list[k].router) && is_unusable)
+			traefik_refuse(&all.list[k].router, ROUTER_UNUSABLE, NULL, "");
+		else if (traefik_needs_port(&all.list[k].router))
 			ports[k] = find_port(r, i, &all.list[k], of_vip ? of_vip : said);
 	if (!fits(r->arena, &all))
 		shorten(r->arena, &all);

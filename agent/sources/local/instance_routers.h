@@ -22,12 +22,13 @@ struct instance_routers {
 	bool has_routes;
 	/* The routers that lead to no port, or that a pool may refuse to publish; NULL if there are none. */
 	const char *idle;
+	const char *middlewares; /* As in struct traefik_routers. */
 };
 
 /* Reads Traefik's routers from the instance's tags. `of_vip` is the port behind its first VIP, and `said` is the port
- * in the tag vipd.port. Each is 0 if there is none. */
-struct instance_routers instance_read_routers(
-	const struct reading *r, const struct tagged *i, uint16_t of_vip, uint16_t said);
+ * in the tag vipd.port. Each is 0 if there is none. With `is_unusable`, no router leads to the instance. */
+struct instance_routers instance_read_routers(const struct reading *r, const struct tagged *i,
+	uint16_t of_vip, uint16_t said, bool is_unusable);
 /* Makes the entry for the host names in the tag vipd.host. `hosts` has the form " example.com/ www.example.com/". */
 struct instance_hosts instance_name_hosts(const struct reading *r, const struct tagged *i,
 	const char *hosts, bool has_vip, uint16_t said);

@@ -46,6 +46,7 @@ struct request {
 	bool unusable;
 	char *project; /* The container's project in Compose, or NULL. */
 	char *joins;   /* The value of the tag vipd.project, or NULL. */
+	const char *middlewares; /* The instance's next entry in the node's list takes these along. */
 };
 
 /* ---- texts ---- */
@@ -108,6 +109,12 @@ static void add(struct reading *r, const struct offered *o)
 	r->n_left_out += !offered_add_copy(r->to, o);
 }
 
+static void add_own(struct request *q, struct offered *o)
+{
+	o->middlewares = (char *)STEAL(q->middlewares);
+	add(q->r, o);
+}
+
 /* The entry is filed under `vip`, so that the command `vipctl why` shows it for that VIP. */
 static struct offered describe_mistake(
 	const struct request *q, const char *vip, const char *what, const char *fix)
@@ -126,9 +133,21 @@ static void add_mistake(struct request *q, const char *vip, const char *what, co
 {
 	struct offered o;
 
-	if (q->n_mistakes++ >= MISTAKES_OF_ONE || q->r->to->n_mistaken >= MISTAKES_MAX)
+	if (q->n_mistakes++ >= MISTAKES_OF_ONE || q->r->n_mistakes++ >= MISTAKES_MAX)
 		return;
 	o = describe_mistake(q, vip, what, fix);
+	add(q->r, &o);
+}
+
+/* Reports that the names of the tag vipd.host lead nowhere. That takes the room of their service, and so has no limit. */
+static void add_unserved(
+	struct request *q, const char *vip, const char *routes, const char *what, const char *fix)
+{
+	const char *host = strchrnul(routes, ' ') + 1;
+	struct offered o = describe_mistake(
+		q, str_or(vip, arena_strndup(q->r->arena, host, strcspn(host, "/"))), what, fix);
+
+	o.routes = (char *)routes;
 	add(q->r, &o);
 }
 
@@ -414,7 +433,7 @@ static void offer_at(struct request *q, struct offered o, uint16_t port, uint8_t
 	o.lease = describe_lease(q->i, port, o.protocol);
 	hold_last_result(q, &o);
 	withhold(q, &o);
-	add(q->r, &o);
+	add_own(q, &o);
 }
 
 /* Returns the instance's own port to which a VIP leads: the one that a tag names, or else a guess. Returns 0 if the
@@ -447,7 +466,9 @@ static void offer(
 		offer_at(q, o, outer.v4, outer.v4 == outer.v6 ? 0 : AF_INET);
 	if (outer.v6 && outer.v6 != outer.v4)
 		offer_at(q, o, outer.v6, AF_INET6);
-	if (outer.why)
+	if (outer.why && o.routes)
+		add_unserved(q, hosts->vip ? NULL : vip->text, o.routes, outer.why, outer.fix);
+	else if (outer.why)
 		add_mistake(q, vip->text, outer.why, outer.fix);
 }
 
@@ -478,21 +499,28 @@ static void offer_fixed_ports(struct request *q)
 	}
 }
 
+static void add_idle(struct request *q, const char *routers)
+{
+	struct offered o = describe(q, NULL);
+
+	o.routers = (char *)routers;
+	o.port = 1;
+	o.state = OFFERED_MISTAKEN;
+	snprintf(o.vip, sizeof(o.vip), "%s", o.name);
+	add_own(q, &o);
+}
+
 /* Reads the instance's Traefik routers. Those that need no backend or may be refused (`idle`) go into the node's list
  * of services as a mistake. Such a router can restrict paths that another would make public, so it must not be lost: it
  * is added before the services can fill the list, and ignores the limits on mistakes. */
 static struct instance_routers read_routers(struct request *q, const struct wanted_vip *first)
 {
-	struct instance_routers routers =
-		instance_read_routers(q->r, q->i, first ? find_inner(q, first) : 0, q->port);
-	struct offered o = describe(q, NULL);
+	struct instance_routers routers = instance_read_routers(
+		q->r, q->i, first ? find_inner(q, first) : 0, q->port, q->unusable);
 
-	o.routers = (char *)routers.idle;
-	o.port = 1;
-	o.state = OFFERED_MISTAKEN;
-	snprintf(o.vip, sizeof(o.vip), "%s", o.name);
-	if (routers.idle)
-		add(q->r, &o);
+	q->middlewares = routers.middlewares;
+	if (routers.idle || (routers.middlewares && !routers.n))
+		add_idle(q, str_or(routers.idle, ""));
 	if (routers.has_routes && *q->hosts)
 		add_mistake(q, first_name(q), "vipd.host has no effect beside routers of Traefik",
 			"remove one of them, or add traefik.enable=false");
@@ -513,11 +541,15 @@ void tags_offer(struct reading *r, const struct tagged *i)
 	for (size_t k = q.n_vips; k-- > 0;)
 		first = q.vips[k].protocol == IPPROTO_TCP ? &q.vips[k] : first;
 	routers = read_routers(&q, first);
-	if (q.unusable)
-		return;
 	if (!routers.has_routes && *q.hosts)
 		routers.list[routers.n++] =
 			instance_name_hosts(r, i, q.hosts, first != NULL, q.port);
+	if (q.unusable && routers.n)
+		add_unserved(&q, NULL, routers.list->routes,
+			"vipd.host has no effect, because another tag or label is wrong",
+			"correct that one; vipctl doctor names it");
+	if (q.unusable)
+		return;
 	end = routers.list + routers.n;
 	for (size_t k = 0; k < q.n_vips; k++) {
 		const struct instance_hosts *hosts = routers.list;
@@ -538,7 +570,7 @@ bool tags_ask(const struct tagged *i)
 {
 	for (size_t k = 0; k < i->n_tags; k++)
 		if (strncmp(i->tags[k].key, PREFIX, strlen(PREFIX)) == 0 ||
-			traefik_is_of_router(i->tags[k].key))
+			traefik_is_of_router(i->tags[k].key) || traefik_is_of_middleware(i->tags[k].key))
 			return true;
 	return false;
 }

@@ -70,7 +70,7 @@ struct tagged {
 
 /* Sets the instance's tags from a JSON array of "key=value" strings. */
 void tags_from_list(struct reading *r, json_object *list, struct tagged *i);
-/* Returns whether the instance has a tag for vipd, or one for a router of Traefik. */
+/* Returns whether the instance has a tag for vipd, or one for a router or a middleware of Traefik. */
 bool tags_ask(const struct tagged *i);
 /* Returns whether vipd must look at the instance: tags_ask() holds, or the setting `offer_all` is on. */
 bool tags_matter(const struct reading *r, const struct tagged *i);

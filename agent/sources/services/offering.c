@@ -52,19 +52,26 @@ struct maker {
 	const struct offered_list *list;
 };
 
-static void reject(struct maker *g, const char *task, const struct offered *o, const char *why,
-	const char *fix)
+static struct rejection describe(
+	const struct maker *g, const char *task, const struct offered *o, const char *fix)
 {
 	const char *key = o->admission == ADMISSION_REFUSED ? REJECT_KEY_PROJECT : REJECT_KEY_TAG;
 
-	reject_add(&g->to->rejects,
-		&(struct rejection){.reason = REJECT_LABEL,
-			.task = task,
-			.framework = g->zone,
-			.key = o->owner ? key : "vip",
-			.value = o->vip,
-			.fix = fix},
-		"%s", why);
+	return (struct rejection){.reason = REJECT_LABEL,
+		.task = task,
+		.framework = g->zone,
+		.key = o->owner ? key : "vip",
+		.value = o->vip,
+		.fix = fix,
+		.routes = o->state == OFFERED_MISTAKEN ? o->routes : NULL};
+}
+
+static void reject(struct maker *g, const char *task, const struct offered *o, const char *why,
+	const char *fix)
+{
+	const struct rejection r = describe(g, task, o, fix);
+
+	reject_add(&g->to->rejects, &r, "%s", why);
 }
 
 /* Sets the address at which the backend's own node reaches it. IPVS bypasses DNAT rules when it delivers to its own
@@ -177,13 +184,15 @@ static void reject_taken(struct maker *g, const struct offerer *by, const struct
 	const char *what, const struct holder *h)
 {
 	const char *why = "its node has not claimed it";
+	struct rejection r = describe(g, by->task, o, SHARE);
 
+	r.taken = h ? what : NULL;
 	if (h)
 		why = arena_printf(g->to->scratch,
 			"%s belongs to %s%s, and no allow rule gives it to owner %s (%s)", what,
 			h->owner ? "owner " : "a service file", str_or(h->owner, ""), o->owner,
 			o->origin);
-	reject(g, by->task, o, why, SHARE);
+	reject_add(&g->to->rejects, &r, "%s", why);
 }
 
 static bool may_have_host(
@@ -192,7 +201,18 @@ static bool may_have_host(
 	const char *what = claims_name_host(route, g->to->scratch), *host = what + 2;
 	const struct holder *h = holders_find(g->holders, what);
 	enum allow_verdict verdict = offers_ask(g->to, by, host, NULL);
+	const char *rule = strcmp(host, ROUTER_ALL_HOSTS) == 0
+				   ? allow_rule_against(g->to->basis->allow,
+					     &(struct allow_claimant){g->zone, "", by->task, o->owner}, g->zone)
+				   : NULL;
 
+	if (rule) {
+		reject(g, by->task, o,
+			arena_printf(g->to->scratch,
+				"a router without a host could take a name that " REJECT_RESERVED " (%s)", rule),
+			"add Host(`NAME`) to its rule");
+		return false;
+	}
 	if (verdict == ALLOW_YES || (verdict == ALLOW_OPEN && holds(h, o)))
 		return true;
 	if (verdict == ALLOW_NO)
@@ -220,14 +240,36 @@ static const char *grant_routes(struct maker *g, const struct offerer *by, const
 	return strchr(granted, '/') ? granted : NULL;
 }
 
-static void add_mistake(struct maker *g, const char *task, const struct offered *o)
+static void add_idle(struct maker *g, const char *task, const char *owner, const char *text,
+	const char *middlewares)
 {
 	struct arena *arena = g->to->arena;
 
+	offers_add_idle(g->to, &(struct idle_routers){task, arena_printf(arena, "%s/%s", g->zone, owner),
+				       arena_strdup(arena, text),
+				       middlewares ? arena_strdup(arena, middlewares) : NULL});
+}
+
+/* Notes the host names of owners whose sites are down, so that no router without a host takes them. */
+static void add_absent_hosts(struct maker *g)
+{
+	const struct offered_list *l = g->list;
+	struct arena *scratch = g->to->scratch;
+
+	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
+		if (c->ended && str_starts_with(c->what, "//"))
+			add_idle(g, "", c->owner, arena_printf(scratch, "%s/", c->what + 2), NULL);
+	for (const struct offered *o = l->list; o && o < l->list + l->n; o++)
+		for (const char *route = NULL; o->owner &&
+					       (o->state == OFFERED_CRASHED || (o->state == OFFERED_MISTAKEN && o->routes)) &&
+					       (route = offered_next_route(o, route));)
+			add_idle(g, "", o->owner, arena_strndup(scratch, route, strcspn(route, "/") + 1), NULL);
+}
+
+static void add_mistake(struct maker *g, const char *task, const struct offered *o)
+{
 	if (o->routers && o->owner)
-		offers_add_idle(g->to, &(struct idle_routers){task,
-					       arena_printf(arena, "%s/%s", g->zone, o->owner),
-					       arena_strdup(arena, o->routers)});
+		add_idle(g, task, o->owner, o->routers, NULL);
 	else
 		reject(g, task, o,
 			arena_printf(g->to->scratch, "%s (%s)",
@@ -325,6 +367,8 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 			node->address.family ? &node->address : &node->address6,
 			sizeof(node->address))};
 
+	if (o->middlewares && o->owner && !notes.crashed)
+		add_idle(g, task, o->owner, "", o->middlewares);
 	if (o->state == OFFERED_MISTAKEN) {
 		add_mistake(g, task, o);
 		return;
@@ -387,6 +431,7 @@ static void add_node(
 	}
 	for (size_t i = 0; i < l.n; i++)
 		add_service(&g, node, &l.list[i]);
+	add_absent_hosts(&g);
 	offered_done(&l);
 }
 

@@ -35,6 +35,7 @@ void offered_free_texts(struct offered *o)
 	free(o->origin);
 	free(o->routes);
 	free(o->routers);
+	free(o->middlewares);
 	free(o->fix);
 	free(o->problem);
 	free(o->unit);
@@ -124,6 +125,7 @@ struct offered offered_copy(const struct offered *o)
 	copy.origin = copy_text(o->origin);
 	copy.routes = copy_text(o->routes);
 	copy.routers = copy_text(o->routers);
+	copy.middlewares = copy_text(o->middlewares);
 	copy.fix = copy_text(o->fix);
 	copy.problem = copy_text(o->problem);
 	copy.unit = copy_text(o->unit);
@@ -843,11 +845,11 @@ static const char *const admissions[] = {[ADMISSION_UNDECIDED] = "undecided",
 	[ADMISSION_HELD] = "held"};
 
 /* The most bytes for each kind of remark. In a full document, the first kinds are served first. */
-enum { ROOM_PROJECTS, ROOM_CAUSES, ROOM_IMAGES, N_ROOMS };
+enum { ROOM_PROJECTS, ROOM_MIDDLEWARES, ROOM_CAUSES, ROOM_IMAGES, N_ROOMS };
 struct rooms {
 	size_t of[N_ROOMS];
 };
-static const struct rooms unlimited = {{SIZE_MAX, SIZE_MAX, SIZE_MAX}};
+static const struct rooms unlimited = {{SIZE_MAX, SIZE_MAX, SIZE_MAX, SIZE_MAX}};
 
 static void write_container(FILE *f, const struct offered *o, struct rooms *room)
 {
@@ -856,6 +858,7 @@ static void write_container(FILE *f, const struct offered *o, struct rooms *room
 	write_remark(f, "project", str_or(both, o->project), &room->of[ROOM_PROJECTS]);
 	write_remark(f, "admission", admissions[o->admission], &room->of[ROOM_PROJECTS]);
 	write_remark(f, "image", o->image, &room->of[ROOM_IMAGES]);
+	write_remark(f, "middlewares", o->middlewares, &room->of[ROOM_MIDDLEWARES]);
 }
 
 static char *to_text(const struct offered_list *l, bool own, struct rooms rooms)
@@ -1007,6 +1010,8 @@ static bool take_tagged(struct offered *o, const char *line)
 		set_text(&o->routes, value, strnlen(value, SERVICE_ROUTES_MAX + SERVICE_NAME_MAX));
 	} else if (strncmp(line, "routers ", 8) == 0) {
 		set_text(&o->routers, value, strlen(value)); /* a part would say something else */
+	} else if (strncmp(line, "middlewares ", 12) == 0) {
+		set_text(&o->middlewares, value, strlen(value));
 	} else if (strncmp(line, "fix ", 4) == 0) {
 		set_text(&o->fix, value, strnlen(value, SERVICE_PROBLEM_MAX));
 	} else if (strncmp(line, "why ", 4) == 0) {

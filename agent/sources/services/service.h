@@ -164,6 +164,7 @@ struct offered {
 	char *origin;   /* describes its instance (table/origin.h) */
 	char *routes;   /* as in struct backend_options; NULL: none */
 	char *routers;  /* the same without the group, as router_format() writes them */
+	char *middlewares; /* that its instance defines (traefik/definitions.h); only one of its services has them */
 	char *fix;      /* of a mistake; NULL: nothing to say */
 	char *problem;  /* why it is in its state; NULL: nothing to say */
 	/* A container's project in Compose, the one that its label vipd.project names, and its image. Each may be NULL. */

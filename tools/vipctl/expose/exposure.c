@@ -324,6 +324,8 @@ static void add_labels(json_object *document, const struct exposure *x)
 	if (x->labels)
 		json_object_object_add(
 			document, "haproxyGroups", json_tokener_parse("[\"external\"]"));
+	if (x->label_version)
+		json_object_object_add(document, POOL_LABEL_KEY, json_object_new_int(x->label_version));
 	put_text(document, "haproxyPorts", x->ports);
 	if (x->shared_hosts)
 		json_object_object_add(
@@ -426,6 +428,7 @@ bool exposure_read(json_object *document, struct exposure *ret)
 		.address = get_text(document, "address", NULL),
 		.address6 = get_text(document, "address6", NULL),
 		.labels = get_length(get(document, "haproxyGroups")) > 0,
+		.label_version = (int)get_int(document, POOL_LABEL_KEY),
 		.ports = get_text(document, "haproxyPorts", NULL),
 		.shared_hosts = get_bool(document, "haproxySharedHosts")};
 	ret->proxies = networks_read(ret->arena, document, "trustedProxies");

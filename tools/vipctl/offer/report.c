@@ -177,14 +177,29 @@ static enum outcome look_at_check(
 	return doubt ? OUTCOME_NOT_READY : OUTCOME_WORKS;
 }
 
+/* Sets "displaces" in the report if services of other owners have lost their name to this one. */
+static void look_at_displaced(json_object *status, const struct kept_offer *k, json_object *report)
+{
+	AUTO_FREE char *name = xstrndup(k->vip, (size_t)(strrchr(k->vip, ':') - k->vip));
+	json_object *list = json_object_new_array();
+
+	json_object_object_add(report, "displaces", list);
+	FOR_ITEMS (p, get(get(status, "problems"), "list")) {
+		const char *object = get_text(p, "object", "");
+
+		if (strcmp(get_text(p, "id", ""), "name-taken") == 0 &&
+			(strcmp(object, name) == 0 || strcmp(object, k->service->host) == 0))
+			json_object_array_add(list, json_object_get(get(p, "text")));
+	}
+}
+
 static enum outcome look(const struct options *o, const struct kept_offer *k, json_object *report)
 {
 	AUTO_FREE char *id =
 		offered_task(&(struct offered_list){.address = k->node}, k->service->name);
-	AUTO_JSON json_object *status =
-		k->node.family ? client_get(o->socket, "/v1/status", "") : NULL;
 	AUTO_JSON json_object *table =
-		status ? client_get(o->socket, "/v1/table?q=", k->vip) : NULL;
+		k->node.family ? client_get(o->socket, "/v1/table?q=", k->vip) : NULL;
+	AUTO_JSON json_object *status = table ? client_get(o->socket, "/v1/status", "") : NULL;
 	enum outcome outcome;
 
 	json_object_object_add(report, "standing", NULL);
@@ -192,6 +207,7 @@ static enum outcome look(const struct options *o, const struct kept_offer *k, js
 	json_object_object_add(report, "backends", NULL);
 	json_object_object_add(report, "resting", NULL);
 	json_object_object_add(report, "disputed", NULL);
+	look_at_displaced(status, k, report);
 	if (!status) {
 		put_cause(report, "vipd does not answer; it offers the service as soon as it runs",
 			"run vipctl init or vipctl join if this host is in no cluster yet, else "
@@ -252,11 +268,14 @@ static void show(json_object *report, enum outcome outcome)
 	}
 }
 
-static void tell_dispute(const struct kept_offer *k, json_object *report)
+static void tell_warnings(const struct kept_offer *k, json_object *report)
 {
 	if (get(report, "disputed"))
 		tell_lines("warning: the hosts of %s now disagree about %s; give all the same",
 			k->vip, get_text(report, "disputed", "?"));
+	FOR_ITEMS (text, get(report, "displaces"))
+		tell_lines("warning: %s; they get no clients while this offer lasts",
+			json_object_get_string(text));
 }
 
 int offer_report(const struct options *o, const struct kept_offer *k)
@@ -279,7 +298,7 @@ int offer_report(const struct options *o, const struct kept_offer *k)
 		show(report, outcome);
 	}
 	fflush(stdout);
-	tell_dispute(k, report);
+	tell_warnings(k, report);
 	return outcome == OUTCOME_REFUSED || outcome == OUTCOME_UNREAD;
 }
 
@@ -306,5 +325,5 @@ void offer_warn(const struct options *o, const struct kept_offer *k)
 			outcome == OUTCOME_REFUSED ? "refused" : "offered, but not ready",
 			get_text(report, "problem", "?"),
 			get_text(report, "fix", "see vipctl why"));
-	tell_dispute(k, report);
+	tell_warnings(k, report);
 }
