@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
-/* Lists the servers of a pool from which this node's HAProxy has recently got a status of 5xx. */
+/* Lists the servers of a pool from which this node's HAProxy has recently got a status of 5xx, and the times of their
+ * answers. */
 #include <json-c/json.h>
 
 #include "agent/cluster/liveness.h"
@@ -11,3 +12,5 @@
  * be NULL. The caller releases the list. */
 json_object *server_errors_find(const struct statistics *statistics, const char *pool,
 	const struct vip_table *table, const struct liveness *hosts);
+/* The same for pool_report.answer_times. */
+json_object *server_times_find(const struct statistics *statistics, const char *pool);

@@ -3,12 +3,14 @@
 page = custom_target('page', input: ['views/embed_page.py', 'views/page.html'], output: 'page.c',
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 # vipctl links it, too.
-lib_findings = static_library('findings', 'findings.c', 'put.c',
+lib_findings = static_library('findings', 'findings.c', 'history/event_filter.c', 'put.c',
   dependencies: [dep_mesos, dep_json], include_directories: root_inc, implicit_include_directories: false)
 dep_findings = declare_dependency(link_with: lib_findings, dependencies: [dep_mesos, dep_json], include_directories: root_inc)
 lib_inspect = static_library('inspect',
   'control.c',
   'header.c',
+  'history/merger.c',
+  'history/conditions.c',
   'history/event_stream.c',
   'history/events.c',
   'gone.c',
@@ -39,6 +41,7 @@ lib_inspect = static_library('inspect',
   'problems/survey.c',
   'problems/teller.c',
   'problems/told.c',
+  'sites/answers.c',
   'sites/closures.c',
   'sites/list.c',
   'sites/sites.c',

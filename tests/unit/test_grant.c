@@ -17,7 +17,8 @@
 
 #define LABELS_MAX 8
 #define POOL                                                                               \
-	"{\"name\": \"lb\", \"haproxyGroups\": [\"external\", \"traefik\"], \"haproxy\": " \
+	"{\"name\": \"lb\", \"haproxyGroups\": [\"external\", \"traefik\"], " \
+	"\"labelVersion\": 2, \"haproxy\": " \
 	"{\"frontends\": [{\"bindPort\": 80}, {\"bindPort\": 10080}]}}"
 
 /* ---- a cluster ---- */

@@ -140,7 +140,7 @@ static void tell(struct fixture *f, unsigned number)
 
 static void expect_timeline(const struct fixture *f, unsigned first, unsigned last)
 {
-	AUTO_FREE char *all = journal_timeline(f->journal);
+	AUTO_FREE char *all = journal_timeline(f->journal, "");
 	char *at = all;
 
 	for (unsigned i = first; i <= last; i++) {

@@ -74,13 +74,13 @@ static void test_recent_answers_outlast_a_reload_and_expire(void **state)
 {
 	struct answer_window r = {.counters = {1000, 500}};
 
-	answer_window_add(&r, (struct answer_count){1100, 510});
-	answer_window_add(&r, (struct answer_count){50, 5});
+	answer_window_add(&r, (struct answer_count){1100, 510}, 0);
+	answer_window_add(&r, (struct answer_count){50, 5}, 0);
 	assert_true(r.sum.n_all == 150 && r.sum.n_5xx == 15);
 	for (int i = 2; i < WINDOW_BUCKETS * WINDOW_READINGS; i++)
-		answer_window_add(&r, (struct answer_count){80, 5});
+		answer_window_add(&r, (struct answer_count){80, 5}, 0);
 	assert_true(r.sum.n_all == 180 && r.sum.n_5xx == 15);
-	answer_window_add(&r, (struct answer_count){80, 5});
+	answer_window_add(&r, (struct answer_count){80, 5}, 0);
 	assert_int_equal(r.sum.n_5xx, 0);
 }
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* vipctl events: what happened, also before the last restart of vipd. */
-#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "agent/base/disarm.h"
 #include "agent/base/util.h"
+#include "agent/inspect/history/event_filter.h"
 #include "answer.h"
 #include "client.h"
 #include "show.h"
@@ -17,69 +17,33 @@ struct search {
 	double from;      /* s since 1970 */
 	const char *text; /* ""; all */
 	const char *host; /* the address, if `text` is a host's name; else NULL */
-	char day[16];     /* of the last line */
+	char day[32];     /* of the last line */
 	size_t n_found, n_details;
 	bool failed;
 };
-
-/* A word of `text`, or the first part of a name: 10.0.0.1 is not in 10.0.0.12, redis is in redis.marathon. */
-static bool has_word(const char *text, const char *word)
-{
-	size_t n = strlen(word);
-
-	for (const char *at = text; (at = strcasestr(at, word)); at++)
-		if ((at == text || !(isalnum((unsigned char)at[-1]) || strchr(".-", at[-1]))) &&
-			!isalnum((unsigned char)at[n]) && at[n] != '-')
-			return true;
-	return false;
-}
-
-/* "db:5432", or the VIP's address with its port. */
-static bool is_vip(json_object *e, const char *text)
-{
-	const char *port = strrchr(text, ':');
-	bool bracketed = *text == '[' && port && port[-1] == ']';
-	AUTO_FREE char *host =
-		port ? xstrndup(text + bracketed, (size_t)(port - text) - 2 * bracketed) : NULL;
-	const char *vip = get_text(e, "vip", get(e, "text") ? get_text(e, "detail", "") : "");
-
-	return host && *host && has_word(vip, port + 1) &&
-	       (has_word(vip, host) || has_word(get_text(e, "address", ""), host));
-}
-
-static bool is_about(json_object *e, const char *text)
-{
-	static const char *const keys[] = {"vip", "address", "backend", "task", "detail", "text"};
-
-	if (!*text || is_vip(e, text))
-		return true;
-	for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++)
-		if (has_word(get_text(e, keys[i], ""), text))
-			return true;
-	return false;
-}
 
 static void show_story(struct search *s, json_object *e)
 {
 	time_t when = (time_t)get_seconds(e, "time");
 	char day[sizeof(s->day)] = "", clock[16] = "";
-	const char *subject = get_text(e, "subject", "");
 	struct tm tm;
 
 	if (localtime_r(&when, &tm)) {
-		strftime(day, sizeof(day), "%F", &tm);
+		strftime(day, sizeof(day), "%F (%Z)", &tm);
 		strftime(clock, sizeof(clock), "%T", &tm);
 	}
-	if (*s->text && strstr(subject, " and ")) /* what was asked for may be among the others */
-		subject = get_text(e, "detail", subject);
 	if (strcmp(day, s->day) != 0)
 		puts(memcpy(s->day, day, sizeof(day)));
-	printf("%s  %-22s  %s\n", clock, subject, get_text(e, "text", ""));
+	printf("%s  %-22s  %s\n", clock, get_text(e, "subject", ""), get_text(e, "text", ""));
 }
 
 /* A detail has the text null. Events of releases up to 0.5.0 lack that key, and all of them are shown. */
-static void show(struct search *s, json_object *e)
+static void show(struct search *s, json_object *e, const char *subject)
 {
+	if (event_is_merged(e)) {
+		put_string(e, "subject", subject);
+		put_string(e, "detail", subject);
+	}
 	disarm_answer(e);
 	if (s->all || !json_object_object_get_ex(e, "text", NULL))
 		show_event(e, true);
@@ -94,12 +58,15 @@ static bool on_line(void *userdata, char *line)
 	struct search *s = userdata;
 	json_object *e = json_tokener_parse(line); /* NULL: it was cut when the disk was full */
 	const char *error = get_text(e, "error", NULL);
+	AUTO_FREE char *subject = NULL;
 
+	if (get_seconds(e, "time") >= s->from)
+		subject = event_filter(e, s->text, EVENT_BY_WORD)
+				  ?: s->host ? event_filter(e, s->host, EVENT_BY_WORD) : NULL;
 	if (error) {
 		s->failed = true;
 		fprintf(stderr, "vipctl: %s\n", error);
-	} else if (get_seconds(e, "time") >= s->from &&
-		   (is_about(e, s->text) || (s->host && is_about(e, s->host)))) {
+	} else if (subject) {
 		s->n_found++;
 		if (s->json) {
 			print_disarmed_json(
@@ -108,7 +75,7 @@ static bool on_line(void *userdata, char *line)
 				stdout);
 			putchar('\n');
 		} else {
-			show(s, e);
+			show(s, e, subject);
 		}
 	}
 	json_object_put(e);
@@ -151,6 +118,6 @@ int run_events(const struct options *o, int argc, char **argv)
 	else if (s.n_details && s.n_details == s.n_found)
 		puts("Only details have changed; --all shows them.");
 	if (!s.failed && *s.text && s.n_details == s.n_found && isatty(STDOUT_FILENO) && !o->json)
-		puts("Without a name, all events are shown. Those of a site have its pool's name.");
+		puts("Without a name, all events are shown.");
 	return s.failed;
 }

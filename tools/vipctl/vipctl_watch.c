@@ -12,6 +12,7 @@
 
 #include "agent/base/disarm.h"
 #include "agent/table/task_id.h"
+#include "agent/inspect/history/event_filter.h"
 #include "answer.h"
 #include "client.h"
 #include "style.h"
@@ -144,7 +145,7 @@ void show_event(json_object *e, bool dated)
 	if (task)
 		printf(" %s %s", task_id_noun(task), task);
 	if (get(e, "text") && strcmp(cause, "none") == 0)
-		printf(" %s: %s", str_or(detail, get_text(e, "subject", "")), get_text(e, "text", ""));
+		printf(" %s: %s", detail && !event_is_merged(e) ? detail : text_at(e, "subject"), text_at(e, "text"));
 	else if (detail)
 		printf("%s %s", vip ? ":" : "", detail);
 	/* News from a source is the usual cause. */

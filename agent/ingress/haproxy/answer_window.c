@@ -1,9 +1,32 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #include "agent/ingress/haproxy/answer_window.h"
 
-#include <stdbool.h>
+#include <sys/param.h>
 
-void answer_window_add(struct answer_window *r, struct answer_count counters)
+/* So many answers say whether a server fails. */
+#define JUDGED_BY 10
+
+struct answer_count answer_window_total(const struct answer_window *r)
+{
+	struct answer_count sum = {0};
+
+	for (int i = 0; i < WINDOW_BUCKETS; i++) {
+		sum.n_all += r->buckets[i].n_all;
+		sum.n_5xx += r->buckets[i].n_5xx;
+	}
+	return sum;
+}
+
+static void follow_time(struct answer_window *r, uint32_t ms, bool is_due)
+{
+	uint64_t low = MIN(ms, r->told_ms), high = MAX(ms, r->told_ms);
+
+	r->ms = ms;
+	if (is_due ? 4 * high > 5 * low + 4 : high > 2 * low + 20)
+		r->told_ms = ms;
+}
+
+void answer_window_add(struct answer_window *r, struct answer_count counters, uint32_t ms)
 {
 	bool is_reset = counters.n_all < r->counters.n_all || counters.n_5xx < r->counters.n_5xx;
 	const struct answer_count last = is_reset ? (struct answer_count){0} : r->counters;
@@ -14,12 +37,16 @@ void answer_window_add(struct answer_window *r, struct answer_count counters)
 		*bucket = (struct answer_count){0};
 	bucket->n_all += counters.n_all - last.n_all;
 	bucket->n_5xx += counters.n_5xx - last.n_5xx;
-	r->counters = counters;
-	if (!begins_bucket && counters.n_5xx == last.n_5xx)
-		return;
-	r->sum = (struct answer_count){0};
-	for (int i = 0; i < WINDOW_BUCKETS; i++) {
-		r->sum.n_all += r->buckets[i].n_all;
-		r->sum.n_5xx += r->buckets[i].n_5xx;
+	r->latest.n_all += counters.n_all - last.n_all;
+	r->latest.n_5xx += counters.n_5xx - last.n_5xx;
+	if (r->latest.n_all >= JUDGED_BY) {
+		r->fails = 2 * r->latest.n_5xx > r->latest.n_all;
+		r->latest = (struct answer_count){0};
 	}
+	if (counters.n_all > last.n_all)
+		follow_time(r, ms, begins_bucket || !r->sum.n_all);
+	r->counters = counters;
+	if (begins_bucket || counters.n_5xx != last.n_5xx || !r->sum.n_all)
+		r->sum = answer_window_total(r);
+	r->fails &= r->sum.n_5xx > 0;
 }

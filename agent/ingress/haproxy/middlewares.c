@@ -14,6 +14,8 @@
 #define ANSWER "\thttp-after-response "
 #define URL "var(txn.vipd_url)"
 #define TARGET "var(txn.vipd_target)"
+/* A prefix was the whole path. Traefik's path is then empty, while HAProxy's is "/". */
+#define BARE "{ var(txn.vipd_bare) -m found }"
 #define PREFLIGHT                                                      \
 	" { method OPTIONS } { req.hdr(origin) -m found }"             \
 	" { req.hdr(access-control-request-method) -m found }"
@@ -134,6 +136,9 @@ static void put_strip(const struct writer *w, const struct middleware *m)
 
 		fprintf(w->out, REQUEST "set-var(txn.vipd_prefix%zu) int(%zu)%s !%s { path -m reg '^%s' }\n",
 			w->step, i, w->when, stripped + 1, pcre);
+		fprintf(w->out, REQUEST "set-var(txn.vipd_bare) bool(true)%s { var(txn.vipd_prefix%zu) -m int %zu } "
+					"{ path -m reg '^%s$' }\n",
+			w->when, w->step, i, pcre);
 		fprintf(w->out, REQUEST "replace-path '^%s/*(.*)' '/\\1'%s { var(txn.vipd_prefix%zu) -m int %zu }\n",
 			pcre, w->when, w->step, i);
 		fprintf(w->out, REQUEST "add-header X-Forwarded-Prefix %s%s { var(txn.vipd_prefix%zu) -m int %zu }\n",
@@ -147,7 +152,9 @@ static void put_add(const struct writer *w, const struct middleware *m)
 	const char *prefix = m->words.list[0];
 
 	syntax_put_word(w->out, REQUEST "set-path ", "%s%s%%[path]", *prefix == '/' ? "" : "/", prefix);
-	fprintf(w->out, "%s\n", w->when);
+	fprintf(w->out, "%s !" BARE "\n", w->when);
+	syntax_put_word(w->out, REQUEST "set-path ", "%s%s", *prefix == '/' ? "" : "/", prefix);
+	fprintf(w->out, "%s " BARE "\n" REQUEST "unset-var(txn.vipd_bare)%s\n", w->when, w->when);
 }
 
 /* An expression that gives up matches nothing. With "|" at its end it matches all else, so such a request is refused. */

@@ -175,7 +175,14 @@ struct server_errors server_errors_read(json_object *json)
 	return (struct server_errors){text_at(json, "backend"), text_at(json, "server"),
 		text_at(json, "host"),
 		json_object_get_uint64(read_member(json, "errors", json_type_int)),
-		json_object_get_uint64(read_member(json, "answers", json_type_int))};
+		json_object_get_uint64(read_member(json, "answers", json_type_int)),
+		json_object_get_uint64(read_member(json, "of_backend", json_type_int)),
+		read_flag(json, "fails_alone")};
+}
+
+bool server_errors_are_many(const struct server_errors *e)
+{
+	return e->n_errors >= 10 && e->n_errors >= e->n_answers / 100;
 }
 
 static struct pool_faults read_faults(json_object *json)
@@ -234,6 +241,7 @@ struct pool_report pool_report_read(json_object *json)
 		.no_gateway = read_flag(json, "no_gateway"),
 		.only_errors = read_map(json, "only_errors"),
 		.server_errors = read_member(json, "server_errors", json_type_array),
+		.answer_times = read_member(json, "answer_times", json_type_object),
 		.clients_since = json_object_get_uint64(clients_since)};
 
 	for (size_t i = 0; i < POOL_N_ADDRESSES; i++)
@@ -490,6 +498,9 @@ json_object *server_errors_write(const struct server_errors *e)
 	write_text(o, "host", e->host);
 	json_object_object_add(o, "errors", json_object_new_uint64(e->n_errors));
 	json_object_object_add(o, "answers", json_object_new_uint64(e->n_answers));
+	if (e->n_of_backend)
+		json_object_object_add(o, "of_backend", json_object_new_uint64(e->n_of_backend));
+	write_flag(o, "fails_alone", e->fails_alone);
 	return o;
 }
 
@@ -569,6 +580,7 @@ json_object *pool_report_write(const struct pool_report *p)
 	write_flag(o, "no_gateway", p->no_gateway);
 	write_shared(o, "only_errors", p->only_errors);
 	write_shared(o, "server_errors", p->server_errors);
+	write_shared(o, "answer_times", p->answer_times);
 	write_text(o, address_keys[0].error, p->hindrance);
 	if (p->addresses[0].holds.family)
 		json_object_object_add(
@@ -634,6 +646,7 @@ static json_object *find_longest(json_object *pools)
 
 static void drop_server_errors(json_object *pool)
 {
+	json_object_object_del(pool, "answer_times");
 	json_object_object_del(pool, "server_errors");
 }
 

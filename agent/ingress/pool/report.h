@@ -104,7 +104,11 @@ struct server_errors {
 	const char *backend, *server; /* They look like "web" and "10.0.0.5:31000". */
 	const char *host;             /* People call the server's host by this name. */
 	uint64_t n_errors, n_answers; /* The answers include the errors. */
+	uint64_t n_of_backend;        /* The answers of all the backend's servers; 0 if they are not known. */
+	bool fails_alone;             /* Most of its latest answers were errors, while another server works. */
 };
+/* Returns whether they are worth a warning. Most sites have a few. */
+bool server_errors_are_many(const struct server_errors *e);
 /* Reads an item of pool_report.server_errors, which must outlive the result. No text of the result is NULL. */
 struct server_errors server_errors_read(json_object *json);
 /* Returns such an item. The caller releases it. */
@@ -178,6 +182,8 @@ struct pool_report {
 	json_object *only_errors;
 	/* The servers with the most recent errors, for server_errors_read(). */
 	json_object *server_errors;
+	/* {BACKEND: {SERVER: ms}} for the slowest servers that have answered in the last five minutes. */
+	json_object *answer_times;
 	/* Why the node should not have the pool's address. It is sent in place of addresses[0].error, and read as that. */
 	const char *hindrance;
 	/* When the first client came to either address, in ms since 1970. It is sent with addresses[0].holds. */
@@ -231,7 +237,7 @@ struct node_report report_read(uint64_t node, json_object *json);
 void report_done(struct node_report *r);
 /* Returns a node's report as JSON, which shares the lists and maps of `r`. The caller releases the object. */
 json_object *report_write(const struct node_report *r);
-/* Shortens a report to at most `max` bytes of text. It removes "server_errors", the valid "sites", the other "sites" and
+/* Shortens a report to at most `max` bytes of text. It removes "answer_times" and "server_errors", the valid "sites", the other "sites" and
  * "copies" first, and then the lists of faults, beginning with the pool whose report is longest. */
 void report_shorten(json_object *json, size_t max);
 /* Returns the part of a node's report about one pool. The result is valid as long as `r`, which may be NULL. */

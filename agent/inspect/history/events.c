@@ -4,7 +4,8 @@
 struct events {
 	size_t capacity;
 	struct event *ring; /* seq s stands at s % capacity */
-	uint64_t next;
+	uint64_t first, next;
+	size_t n_text; /* bytes */
 	size_t n_latencies; /* ever; the last EVENTS_LATENCIES are kept */
 	nsec_t latencies[EVENTS_LATENCIES];
 	uint64_t counts[_EVENT_KIND_N];
@@ -50,6 +51,7 @@ const char *event_kind_text(enum event_kind kind)
 		[EVENT_MOVED] = "moved",
 		[EVENT_OFFERS] = "offers",
 		[EVENT_STARTED] = "started",
+		[EVENT_STOPPED] = "stopped",
 		[EVENT_ROLLOUT] = "rollout",
 		[EVENT_MORE] = "more",
 	};
@@ -81,7 +83,7 @@ struct events *events_new(size_t capacity)
 
 	e->capacity = capacity;
 	e->ring = xcalloc(capacity, sizeof(*e->ring));
-	e->next = 1;
+	e->first = e->next = 1;
 	return e;
 }
 
@@ -92,6 +94,12 @@ static void event_done(struct event *event)
 	free(event->detail);
 	free(event->subject);
 	free(event->text);
+	*event = (struct event){0};
+}
+
+static size_t count_text(const struct event *event)
+{
+	return strlen(str_or(event->detail, "")) + strlen(str_or(event->text, ""));
 }
 
 struct events *events_free(struct events *e)
@@ -135,7 +143,11 @@ uint64_t events_add(struct events *e, const struct event *event)
 {
 	struct event *slot = &e->ring[e->next % e->capacity];
 
-	event_done(slot);
+	e->n_text += count_text(event);
+	while (e->first < e->next && (e->next - e->first == e->capacity || e->n_text > EVENTS_TEXT_MAX)) {
+		e->n_text -= count_text(&e->ring[e->first % e->capacity]);
+		event_done(&e->ring[e->first++ % e->capacity]);
+	}
 	*slot = *event;
 	slot->name = copy(event->name);
 	slot->task = copy(event->task);
@@ -150,7 +162,7 @@ uint64_t events_add(struct events *e, const struct event *event)
 
 uint64_t events_first(const struct events *e)
 {
-	return e->next > e->capacity ? e->next - e->capacity : 1;
+	return e->first;
 }
 
 uint64_t events_next(const struct events *e)

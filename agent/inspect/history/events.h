@@ -15,6 +15,8 @@
 
 /* Events that are kept: a few hours of an ordinary cluster, under 2 MB. */
 #define EVENTS_KEPT 4096
+/* Fewer are kept while their texts have more bytes than this, as after an outage of thousands of VIPs. */
+#define EVENTS_TEXT_MAX (1 << 20)
 /* Changes whose latencies are kept for events_latency(). */
 #define EVENTS_LATENCIES 1000
 
@@ -56,6 +58,7 @@ enum event_kind {
 	EVENT_MOVED, /* the name of a primary, or the address of a pool */
 	EVENT_OFFERS,
 	EVENT_STARTED,
+	EVENT_STOPPED,
 	EVENT_ROLLOUT, /* as vipctl rollout tells it */
 	EVENT_MORE, /* changes of one cause that were too many to be told one by one */
 	_EVENT_KIND_N,

@@ -2,14 +2,15 @@
 #include "agent/inspect/history/journal.h"
 
 #include <fcntl.h>
-#include <json-c/json.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/base/array.h"
+#include "agent/base/items.h"
 #include "agent/base/loop.h"
 #include "agent/base/state_file.h"
+#include "agent/inspect/history/event_filter.h"
 #include "agent/inspect/put.h"
 
 /* Events that are written at once, a few microseconds each, and the time until the next ones. */
@@ -19,6 +20,8 @@
 #define NEXT_TRY NSEC_PER_SEC
 /* Bytes that are read at once for a client. */
 #define PIECE 65536
+/* The timeline cuts the names of a merged event after about so many bytes. */
+#define NAMES_BYTES 600
 
 struct journal {
 	char *path, *older;
@@ -28,8 +31,9 @@ struct journal {
 	uint64_t next; /* the event to be written */
 	struct state_file *file;
 	uint64_t next_for_timeline;
-	size_t n_timeline;
-	char *timeline[JOURNAL_TIMELINE]; /* These are lines with their ends; the oldest comes first. */
+	/* The timeline is a ring of lines with their ends. It has those from the number `oldest` to before `newest`. */
+	size_t oldest, newest, n_bytes;
+	char *timeline[JOURNAL_KEPT];
 };
 
 static const struct state_format journal_format = {
@@ -49,18 +53,21 @@ static FILE *open_to_read(const char *path)
 
 /* --- the timeline ---------------------------------------------------------- */
 
-static void timeline_remove(struct journal *j, size_t i)
+static void timeline_drop(struct journal *j)
 {
-	free(j->timeline[i]);
-	ARRAY_REMOVE(j->timeline, j->n_timeline, i);
+	AUTO_FREE char *line = j->timeline[j->oldest++ % JOURNAL_KEPT];
+
+	j->n_bytes -= strlen(line);
 }
 
 /* Takes the line over. */
 static void timeline_add(struct journal *j, char *line)
 {
-	if (j->n_timeline == JOURNAL_TIMELINE)
-		timeline_remove(j, 0);
-	j->timeline[j->n_timeline++] = line;
+	j->n_bytes += strlen(line);
+	while (j->oldest < j->newest &&
+		(j->newest - j->oldest == JOURNAL_KEPT || j->n_bytes > JOURNAL_KEPT_BYTES))
+		timeline_drop(j);
+	j->timeline[j->newest++ % JOURNAL_KEPT] = line;
 }
 
 static void timeline_add_new(struct journal *j)
@@ -91,34 +98,55 @@ static void timeline_add_stored(struct journal *j, const char *path)
 	fclose(f);
 }
 
-/* Only the lines that stay are parsed, to drop those that a full disk has cut. All would delay the start. */
-static void timeline_restore(struct journal *j)
+/* Returns a line of the journal's own. Caller frees. */
+static char *say(const struct journal *j, uint64_t wall, const char *text)
 {
-	timeline_add_stored(j, j->older);
-	timeline_add_stored(j, j->path);
-	for (size_t i = j->n_timeline; i-- > 0;) {
-		json_object *o = json_tokener_parse(j->timeline[i]);
-
-		if (json_object_is_type(o, json_type_object)) {
-			free(j->timeline[i]);
-			j->timeline[i] = put_to_text(o);
-		} else {
-			json_object_put(o);
-			timeline_remove(j, i);
-		}
-	}
+	return j->line(&(struct event){
+		.kind = EVENT_MORE, .wall_us = wall, .subject = (char *)"events", .text = (char *)text});
 }
 
-char *journal_timeline(const struct journal *j)
+/* Returns the line to show, or NULL if it does not match, or if a full disk has cut it. Caller frees. */
+static char *filter_line(const char *line, const char *filter, const char *word)
 {
-	size_t n = 1;
-	char *text, *end;
+	AUTO_JSON json_object *e = strcasestr(line, word) ? json_tokener_parse(line) : NULL;
+	AUTO_FREE char *subject =
+		json_object_is_type(e, json_type_object) ? event_filter(e, filter, EVENT_BY_PART) : NULL;
+	const char *names = text_at(e, "detail");
+	const char *end = strlen(names) > NAMES_BYTES ? strchr(names + NAMES_BYTES, ',') : NULL;
+	AUTO_FREE char *first = end ? xasprintf("%.*s, ...", (int)(end - names), names) : NULL;
 
-	for (size_t i = 0; i < j->n_timeline; i++)
-		n += strlen(j->timeline[i]);
-	text = end = xcalloc(n, 1);
-	for (size_t i = 0; i < j->n_timeline; i++)
-		end = stpcpy(end, j->timeline[i]);
+	if (!subject)
+		return NULL;
+	if (event_is_merged(e)) {
+		if (first)
+			put_string(e, "detail", first);
+		put_string(e, "subject", subject);
+	}
+	return put_to_text(STEAL(e));
+}
+
+char *journal_timeline(const struct journal *j, const char *filter)
+{
+	/* To look for this in the text spares most lines the parser. JSON would escape these characters. */
+	AUTO_FREE char *word = xstrndup(filter, strcspn(filter, ":/\"\\"));
+	char *found[JOURNAL_TIMELINE], *text;
+	size_t n = 0, n_bytes;
+	FILE *f = xopen_memstream(&text, &n_bytes);
+
+	for (size_t i = j->newest; i-- > j->oldest && n < JOURNAL_TIMELINE;)
+		n += (found[n] = filter_line(j->timeline[i % JOURNAL_KEPT], filter, word)) != NULL;
+	if (j->oldest && n < JOURNAL_TIMELINE) {
+		AUTO_JSON json_object *e = json_tokener_parse(j->timeline[j->oldest % JOURNAL_KEPT]);
+		double time = json_object_get_double(json_object_object_get(e, "time"));
+
+		found[n++] = say(j, time > 0 && time < 1e11 ? (uint64_t)(time * 1e6) : 0,
+			"the search ends here; vipctl events may have older ones");
+	}
+	while (n) {
+		fputs(found[--n], f);
+		free(found[n]);
+	}
+	fclose(f);
 	return text;
 }
 
@@ -132,8 +160,14 @@ static bool write_some(struct journal *j)
 	size_t n = 0;
 	FILE *f = xopen_memstream(&text, &n);
 
-	if (j->next < events_first(j->events))
+	if (j->next < events_first(j->events)) {
+		AUTO_FREE char *words = xasprintf("%" PRIu64 " events came too fast to be stored",
+			events_first(j->events) - j->next);
+		AUTO_FREE char *line = say(j, wall_us(), words);
+
+		fputs(line, f);
 		j->next = events_first(j->events);
+	}
 	for (int i = 0; i < EVENTS_AT_ONCE && (e = events_get(j->events, j->next)); i++) {
 		AUTO_FREE char *line = j->line(e);
 
@@ -231,7 +265,8 @@ struct journal *journal_new(sd_event *loop, const char *path, const struct event
 	j->line = line;
 	j->next = events_first(events);
 	j->timer = loop_timer(loop, on_time, j);
-	timeline_restore(j);
+	timeline_add_stored(j, j->older);
+	timeline_add_stored(j, j->path);
 	timeline_add_new(j);
 	return j;
 }
@@ -244,8 +279,8 @@ struct journal *journal_free(struct journal *j)
 		;
 	state_file_free(j->file);
 	sd_event_source_disable_unref(j->timer);
-	for (size_t i = 0; i < j->n_timeline; i++)
-		free(j->timeline[i]);
+	while (j->oldest < j->newest)
+		timeline_drop(j);
 	free(j->path);
 	free(j->older);
 	free(j);

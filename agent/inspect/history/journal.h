@@ -11,6 +11,9 @@
 
 /* Some 10,000 events: weeks of a quiet cluster, a day of a busy one. */
 #define JOURNAL_BYTES (4 << 20)
+/* The timeline in memory has at most so many lines and bytes, and an answer has at most JOURNAL_TIMELINE of them. */
+#define JOURNAL_KEPT 4096
+#define JOURNAL_KEPT_BYTES (1 << 20)
 #define JOURNAL_TIMELINE 200
 
 struct journal;
@@ -23,8 +26,9 @@ struct journal *journal_free(struct journal *j);
 /* There are new events. They are written soon, and a few at a time. Takes NULL. */
 void journal_wake(struct journal *j);
 
-/* The last JOURNAL_TIMELINE lines that have a text, the oldest first. They are kept in memory, so neither details nor a
- * full disk take them away. The caller frees the result. */
-char *journal_timeline(const struct journal *j);
+/* The last JOURNAL_TIMELINE lines that have a text and match `filter` (event_filter.h), the oldest first. They are
+ * kept in memory, so neither details nor a full disk take them away. A merged event has only its first names. If a search
+ * has reached the limit of what is kept, the first line says so. The caller frees the result. */
+char *journal_timeline(const struct journal *j, const char *filter);
 /* All lines, the oldest first. */
 struct control_stream journal_stream(const struct journal *j);

@@ -5,9 +5,8 @@
  * of a pool's address changes. It compares the state at intervals. So a change that begins and
  * ends within one interval leaves only the events about the kernel (watch.h).
  *
- * After a restart of vipd, a problem that lasts is recorded as a new one, and one that ended
- * meanwhile has no end. An event that concerns more than 20 VIPs counts all, but names only the
- * first 20.
+ * Outages and problems outlast a restart of vipd in a state file. After a crash, that can lack the last 20 s. A problem
+ * that a new vipd needs more than 30 s to find, such as name-gone, ends and begins again.
  *
  * If all VIPs of a large table change at once, their events follow the problem's by a second for each 2,000 backends.
  *

@@ -658,10 +658,10 @@ void watch_flushed(struct watch *w)
 
 /* --- showing them ---------------------------------------------------------- */
 
-void watch_view_timeline(struct watch *w, struct control_reply *reply)
+void watch_view_timeline(struct watch *w, const char *filter, struct control_reply *reply)
 {
 	reply->type = "application/x-ndjson";
-	reply->body = journal_timeline(w->journal);
+	reply->body = journal_timeline(w->journal, filter);
 }
 
 void watch_view_history(struct watch *w, struct control_reply *reply)

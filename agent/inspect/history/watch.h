@@ -53,6 +53,6 @@ void watch_rules(struct watch *w, uint64_t n_repairs);
 void watch_flushed(struct watch *w);
 
 /* GET /v1/timeline: the last events that have a text, also from before a restart. */
-void watch_view_timeline(struct watch *w, struct control_reply *reply);
+void watch_view_timeline(struct watch *w, const char *filter, struct control_reply *reply);
 /* GET /v1/history: all events in the files, one JSON object a line. */
 void watch_view_history(struct watch *w, struct control_reply *reply);

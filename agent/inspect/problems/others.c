@@ -19,6 +19,19 @@ const char *node_state_text(enum node_state s)
 	return texts[s];
 }
 
+static const char cut_off[] = "this node reaches too few nodes";
+static const char dead[] = "the host does not answer";
+static const char missed[] = "it was a member before this vipd started, and has not come back";
+
+static const char *fix_of_unknown(const char *why)
+{
+	if (why == cut_off)
+		return "repair this node's network, or run vipctl doctor there";
+	if (why == dead || why == missed)
+		return "start that host, or repair its network; if it is gone for good: vipctl forget NODE";
+	return "run vipctl doctor there";
+}
+
 /* Returns why the problems of node `id` are unknown, or NULL if the list that the node has shared can be trusted. */
 static const char *why_not_known(const struct daemon *d, uint64_t id)
 {
@@ -29,7 +42,9 @@ static const char *why_not_known(const struct daemon *d, uint64_t id)
 	if (id == cluster_id(d->cluster))
 		return NULL;
 	if (liveness_get_self(l) != GOSSIP_SELF_WELL)
-		return "this node reaches too few nodes";
+		return cut_off;
+	if (n && n->status == GOSSIP_STATUS_DOWN)
+		return dead;
 	if (!n || n->status != GOSSIP_STATUS_UP)
 		return "vipd does not answer there";
 	if (!facts_status(d->facts, &facts) || !facts.compared)
@@ -132,8 +147,7 @@ static void add_missed(const struct daemon *d, struct others *o)
 		o->by_state[NODE_NOT_KNOWN]++;
 		problem_note(&o->texts, &o->by_node_state[NODE_NOT_KNOWN],
 			ip_addr_format(&address, text));
-		add_unknown(
-			o, "it was a member before this vipd started, and has not come back", text);
+		add_unknown(o, missed, text);
 	}
 }
 
@@ -290,11 +304,13 @@ json_object *others_to_json(struct others *o)
 		put_int(cluster, keys[i], o->by_state[i]);
 	for (size_t i = 0; i < o->n; i++)
 		json_object_array_add(list, shared_to_json(o, &o->list[i]));
-	for (size_t i = 0; i < o->n_unknown; i++)
-		json_object_array_add(
-			unknown, of_nodes(o, &o->unknown[i].nodes,
-					 arena_printf(o->texts.arena, "not known, because %s",
-						 o->unknown[i].why)));
+	for (const struct unknown_nodes *u = o->unknown; u && u < o->unknown + o->n_unknown; u++) {
+		json_object *entry = of_nodes(
+			o, &u->nodes, arena_printf(o->texts.arena, "not known, because %s", u->why));
+
+		put_string(entry, "fix", fix_of_unknown(u->why));
+		json_object_array_add(unknown, entry);
+	}
 	json_object_object_add(cluster, "problems", list);
 	put_int(cluster, "more_problems", o->n_dropped);
 	json_object_object_add(cluster, "unknown", unknown);

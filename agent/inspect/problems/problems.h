@@ -40,8 +40,8 @@ enum {
 	PROBLEM_OF_SOURCE = 4,
 	/* `find` asks the kernel or a thread, so it runs only every 10 s for these reports. */
 	PROBLEM_SLOW = 8,
-	/* The problem is not recorded in the history of events (timeline.h), mostly because the events of a VIP or a
-	 * node say the same. That history looks for all other kinds every second. */
+	/* The problem is not recorded in the history of events (timeline.h), mostly because the events of a VIP, a site
+	 * or a node say the same. That history looks for all other kinds every second. */
 	PROBLEM_NO_EVENT = 16,
 	PROBLEM_HITS_VIPS = 32, /* `vipctl why` mentions the problem for every VIP. */
 	/* A healthy node has the problem, too, so only problem.culprits says where the cause is. For all other kinds

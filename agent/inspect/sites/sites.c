@@ -7,6 +7,7 @@
 #include "agent/base/array.h"
 #include "agent/ingress/address.h"
 #include "agent/inspect/daemon.h"
+#include "agent/inspect/sites/answers.h"
 #include "agent/inspect/standing/why_input.h"
 
 /* Within this time after a node's death, another node has taken over its pools and their addresses. */
@@ -94,18 +95,17 @@ static const char *why_cannot_judge(const struct daemon *d)
 	return NULL;
 }
 
-/* Returns each node's report about the pool. A report is skipped if its host may have rebooted since. The list is
- * allocated in s->texts. */
+/* Returns each node's report about the pool. A report is skipped if its host may have rebooted since. */
 static const struct site_node *list_nodes(
-	const struct sites *s, const struct pool_sites *p, size_t *ret_n)
+	const struct sites *s, struct arena *arena, const char *pool, size_t *ret_n)
 {
 	const struct liveness *l = cluster_liveness(s->d->cluster);
 	const struct node_report *own = balancer_report(s->d->balancer);
-	struct site_node *list = arena_array(s->texts, s->reports.n + 1, sizeof(*list));
+	struct site_node *list = arena_array(arena, s->reports.n + 1, sizeof(*list));
 	size_t n = 0;
 
 	if (own)
-		list[n++] = (struct site_node){"this node", NULL, report_pool(own, p->pool)};
+		list[n++] = (struct site_node){"this node", NULL, report_pool(own, pool)};
 	for (size_t i = 0; i < s->reports.n; i++) {
 		const struct node_report *r = &s->reports.list[i];
 		const struct overlay_node *node = liveness_get(l, r->node);
@@ -113,8 +113,8 @@ static const struct site_node *list_nodes(
 		if (!node || !liveness_word_holds(l, r->node, r->incarnation))
 			continue;
 		list[n] = (struct site_node){
-			liveness_name(l, node->addresses, 0, arena_alloc(s->texts, HOST_STRLEN)),
-			node->addresses, report_pool(r, p->pool)};
+			liveness_name(l, node->addresses, 0, arena_alloc(arena, HOST_STRLEN)),
+			node->addresses, report_pool(r, pool)};
 		list[n++].is_unattended = node->status == GOSSIP_STATUS_AGENTLESS &&
 					  now_ns() > node->told + ADDRESS_LEASE_S * NSEC_PER_SEC;
 	}
@@ -143,7 +143,7 @@ static void judge_pool(struct sites *s, struct watched_pool *p)
 	struct site_input in = {&p->sites, .vips = &vips, .why_unsure = why_cannot_judge(s->d),
 		.now = time(NULL), .texts = s->texts};
 
-	in.nodes = list_nodes(s, &p->sites, &in.n_nodes);
+	in.nodes = list_nodes(s, s->texts, p->sites.pool, &in.n_nodes);
 	if (in.why_unsure || site_has_entrance(&in))
 		p->served_at = now_ns();
 	in.may_be_moving = now_ns() < p->served_at + MOVE_TIME;
@@ -201,6 +201,19 @@ const struct site_standing *sites_find(struct sites *s, const char *pool, const 
 			(!pool || strcmp(list[i].pool, pool) == 0))
 			return &list[i];
 	return NULL;
+}
+
+json_object *sites_list_times(struct sites *s, const struct site_standing *site)
+{
+	const struct why_input vips = {.liveness = cluster_liveness(s->d->cluster)};
+	struct arena *arena = arena_new_small();
+	struct site_input in = {.vips = &vips};
+	json_object *list;
+
+	in.nodes = list_nodes(s, arena, site->pool, &in.n_nodes);
+	list = site_list_times(&in, site->site);
+	arena_free(arena);
+	return list;
 }
 
 void sites_blame_failed_orders(struct sites *s, const char *pool, struct culprits *to)

@@ -24,5 +24,7 @@ const struct site_standing *sites_get(struct sites *s, size_t *ret_n);
 /* Returns the worst site with this name, or NULL if there is none. If `pool` is NULL, all pools
  * are searched. */
 const struct site_standing *sites_find(struct sites *s, const char *pool, const char *name);
+/* Returns site_list_times() for a result of sites_get(). */
+json_object *sites_list_times(struct sites *s, const struct site_standing *site);
 /* Adds the nodes that get no new certificate for the pool from the authority. */
 void sites_blame_failed_orders(struct sites *s, const char *pool, struct culprits *to);

@@ -5,6 +5,7 @@
 #include "agent/base/items.h"
 #include "agent/ingress/acme/certificate.h"
 #include "agent/ingress/instance.h"
+#include "agent/inspect/sites/answers.h"
 
 #define TEXT(in, ...) arena_printf((in)->texts, __VA_ARGS__)
 #define FIX_OWN_FILE "put a valid certificate with its key into /etc/vipd/secrets on that node"
@@ -353,9 +354,25 @@ static struct fault check_closure(const struct site_input *in, const struct site
 		closure_say(in->texts, site->closure, in->now), site->closure->fix};
 }
 
+static struct fault check_errors(const struct site_input *in, struct site_errors errors)
+{
+	struct fault f = {VERDICT_DEGRADED, errors.text, "read that server's log; vipctl drain takes it out"};
+	struct ip_addr address;
+	uint16_t port;
+
+	if (!errors.failing || in->why_unsure)
+		return no_fault;
+	if (endpoint_parse(errors.failing, &address, &port) == 0)
+		culprits_add(culprits_of(in, &f), in->vips->node, &address);
+	return f;
+}
+
 struct site_standing site_judge(const struct site_input *in, const struct site *site)
 {
-	const struct fault f = worse_of(check_closure(in, site), check_site(in, site));
+	const struct site_errors errors = site_find_errors(in, site);
+	const struct fault f =
+		worse_of(worse_of(check_closure(in, site), check_site(in, site)), check_errors(in, errors));
 
-	return (struct site_standing){in->pool->pool, site, f.verdict, f.text, f.fix, f.culprits};
+	return (struct site_standing){
+		in->pool->pool, site, f.verdict, f.text, f.fix, f.culprits, errors.text};
 }

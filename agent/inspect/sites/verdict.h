@@ -9,7 +9,8 @@
  *	down      all visitors fail
  *	failing   its servers are used, although they fail their checks
  *	unsure    this node cannot tell, or the site waits for its first certificate or for its address to move
- *	degraded  it fails on some nodes or paths, its last visitors have failed, or its certificate cannot be renewed from its file
+ *	degraded  it fails on some nodes or paths, one of its servers or all
+ *	          its last visitors have failed, or its certificate cannot be renewed from its file
  *
  * A backend that a pool reaches only by `defaultBackend`, a path or `hostReg` is no site.
  * A site whose service is down is degraded while a raw server works (ingress/haproxy/faults.h).
@@ -61,6 +62,7 @@ struct site_standing {
 	const char *text, *fix; /* Each text is NULL if there is nothing to say. */
 	/* These hosts cause the verdict. The set is NULL or empty if none is known. */
 	const struct culprits *culprits;
+	const char *errors; /* As in struct site_errors (answers.h), also if the site is ok. */
 };
 
 /* Returns whether the pool's visitors arrive at a node that runs the pool. */

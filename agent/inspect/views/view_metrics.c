@@ -313,6 +313,22 @@ static void server_error_metrics(FILE *f, const struct daemon *d, const struct p
 		}
 }
 
+static void server_time_metrics(FILE *f, const struct daemon *d)
+{
+	static const char name[] = "vipd_pool_server_answer_seconds";
+	size_t n, n_samples = 0;
+	const struct backend_statistics *list = statistics_get(d->haproxy, &n);
+	char endpoint[ENDPOINT_STRLEN], host[HOST_STRLEN];
+
+	metrics_head(f, name, "gauge", "A server's mean time to the headers of its last 1024 answers.");
+	for (const struct backend_statistics *b = list; b && b < list + n; b++)
+		for (const struct server_statistics *s = b->listed; s && s < b->listed + b->n_listed; s++)
+			if (s->answers.sum.n_all && n_samples++ < d->config->metrics_max)
+				metrics_sample(f, name, s->answers.ms / 1e3, "pool", b->pool, "backend", b->backend, "host",
+					liveness_name(cluster_liveness(d->cluster), &s->address, 0, host), "server",
+					endpoint_format(&s->address, s->port, endpoint), NULL);
+}
+
 static void pool_metrics(FILE *f, const struct daemon *d)
 {
 	static const char nodes[] = "vipd_pool_nodes";
@@ -333,6 +349,7 @@ static void pool_metrics(FILE *f, const struct daemon *d)
 
 	site_standings(f, d);
 	server_error_metrics(f, d, pools, n_pools);
+	server_time_metrics(f, d);
 	metrics_head(f, nodes, "gauge", "Nodes that run the pool, as this node knows.");
 	for (size_t i = 0; i < n_pools && i < d->config->metrics_max; i++)
 		if (pools[i].count)

@@ -399,6 +399,7 @@ static json_object *pool_backends(const struct daemon *d, const char *pool)
 		put_int(o, "sessions", list[i].n_sessions);
 		put_int(o, "requests", list[i].n_requests);
 		put_int(o, "errors", list[i].n_errors);
+		put_int(o, "5xx", list[i].n_5xx);
 		put_int(o, "servers", list[i].n_servers);
 		json_object_array_add(array, o);
 	}
@@ -433,6 +434,15 @@ static json_object *pools_view(const struct daemon *d)
 	return array;
 }
 
+static json_object *backends_of(const struct site *site)
+{
+	json_object *list = json_object_new_array();
+
+	for (const struct site_target *t = site->targets; t; t = t->next)
+		put_append(list, t->backend);
+	return list;
+}
+
 /* The worst so many sites are listed. */
 #define SITES_LISTED 200
 
@@ -451,6 +461,10 @@ static json_object *sites_view(const struct daemon *d)
 		put_string(o, "pool", list[i].pool);
 		put_string(o, "standing", verdict_text(list[i].verdict));
 		put_string(o, "text", list[i].text);
+		put_string(o, "fix", list[i].fix);
+		put_string(o, "errors", list[i].errors);
+		json_object_object_add(o, "backends", backends_of(list[i].site));
+		json_object_object_add(o, "times", sites_list_times(d->sites, &list[i]));
 		json_object_array_add(array, o);
 	}
 	put_int(all, "count", n);

@@ -33,7 +33,7 @@ struct row {
 	size_t n_families;
 	uint64_t n_active;
 	double rate, bytes_rate; /* connections and bytes a second; -1: not known */
-	enum verdict verdict;    /* only where the order asks for it */
+	enum verdict verdict;    /* only where the order or the filter asks for it */
 };
 
 typedef int (*row_order_t)(const void *a, const void *b);
@@ -41,7 +41,7 @@ typedef int (*row_order_t)(const void *a, const void *b);
 struct top_request {
 	struct daemon *daemon;
 	uint64_t offset, limit, n_backends;
-	bool once;
+	bool once, needs_verdicts;
 	struct top_filter filter;
 	row_order_t order;
 	uint64_t backends_left; /* of all VIPs together */
@@ -241,10 +241,11 @@ static void choose_rows(const struct top_request *r, const struct meter_view *m,
 		row = make_row(vip, twin, m);
 		sums->n_all++;
 		add_row(&sums->all, &row, m->interval);
-		if (!top_filter_has(&r->filter, vip) && !(twin && top_filter_has(&r->filter, twin)))
-			continue;
-		if (r->order == by_verdict)
+		if (r->needs_verdicts)
 			row.verdict = MAX(survey_verdict(survey, vip), survey_verdict(survey, twin ?: vip));
+		if (row.verdict != r->filter.verdict && !top_filter_has(&r->filter, vip) &&
+			!(twin && top_filter_has(&r->filter, twin)))
+			continue;
 		sums->n_meant++;
 		add_row(&sums->meant, &row, m->interval);
 		choose(c, &row);
@@ -434,6 +435,7 @@ void view_top(struct daemon *d, const struct control_request *request, struct co
 		.order = find_order(str_or(control_argument(request, "sort"), "rate")),
 		.backends_left = BACKENDS_MAX,
 	};
+	const char *filter = str_or(control_argument(request, "filter"), "");
 	struct meter_view m;
 
 	if (!r.order || !control_number(request, "offset", 0, &r.offset) ||
@@ -447,11 +449,11 @@ void view_top(struct daemon *d, const struct control_request *request, struct co
 	}
 	if (r.limit > SHOWN_MAX)
 		r.limit = SHOWN_MAX;
+	r.needs_verdicts = r.order == by_verdict || top_filter_verdict(filter) != _VERDICT_N;
 	if (!meter_look(d->meter, &m)) {
 		view_wait_for_meter(d, request, reply);
-	} else if (r.order != by_verdict || survey_get(d->survey, request, reply)) {
-		top_filter_init(&r.filter, str_or(control_argument(request, "filter"), ""),
-			d->intake.table, cluster_liveness(d->cluster), &d->node);
+	} else if (!r.needs_verdicts || survey_get(d->survey, request, reply)) {
+		top_filter_init(&r.filter, filter, d);
 		reply->body = top_text(&r, &m);
 		top_filter_done(&r.filter);
 	}

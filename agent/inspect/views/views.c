@@ -10,7 +10,7 @@
  *   GET  /v1/doctor  what vipctl doctor cannot see for itself: the configuration in force, sysctls
  *   GET  /v1/events  what happened here (watch.h)
  *   GET  /v1/history the same, also from before the last restart (journal.h)
- *   GET  /v1/timeline  the last of these that are no details
+ *   GET  /v1/timeline  the last of these that are no details; ?filter=TEXT: of those that have the text
  *   GET  /v1/vips    the VIPs in the shape of dcos-net
  *   GET  /v1/prometheus  the backends, for Prometheus' service discovery; ?vip=NAME: those of one VIP;
  *                        ?once=1: one address of a backend that has IPv4 and IPv6
@@ -76,7 +76,7 @@ static void view_history(
 static void view_timeline(
 	struct daemon *d, const struct control_request *request, struct control_reply *reply)
 {
-	watch_view_timeline(d->watch, reply);
+	watch_view_timeline(d->watch, str_or(control_argument(request, "filter"), ""), reply);
 	reply->etag = view_etag(reply->body);
 }
 

@@ -6,9 +6,8 @@
 #include "agent/ingress/pool/report.h"
 #include "agent/inspect/sites/verdict.h"
 
-/* A server's 5xx are a warning from this number and this share on. Fewer are a note, since most sites have some. */
-#define ERRORS_MANY 10
-#define ERRORS_PERCENT 1
+/* So many of a backend's servers are named with their times. The report has the slowest first. */
+#define TIMES_SHOWN 20
 
 const char *why_instance_host(const struct liveness *l, const struct listed_instance *instance,
 	char buf[static HOST_STRLEN])
@@ -29,14 +28,37 @@ static void check_server_errors(
 	FOR_ITEMS (item, r->server_errors) {
 		const struct server_errors e = server_errors_read(item);
 		AUTO_FREE char *text = server_errors_say(&e, node);
-		bool are_many = e.n_errors >= ERRORS_MANY &&
-				e.n_errors * 100 >= e.n_answers * ERRORS_PERCENT;
 
 		if (str_equal(e.backend, backend))
-			findings_add(steps, are_many ? SEVERITY_WARNING : SEVERITY_NOTE, NULL,
+			findings_add(steps, server_errors_are_many(&e) ? SEVERITY_WARNING : SEVERITY_NOTE, NULL,
 				"read that server's log, and HAProxy's: journalctl -u vipd-ingress",
 				"%s", text);
 	}
+}
+
+static void check_times(struct findings *steps, const struct pool_question *q,
+	const struct pool_report *r, const char *node)
+{
+	json_object *times = json_object_object_get(r->answer_times, q->backend);
+	AUTO_FREE char *text = NULL;
+	char host[HOST_STRLEN];
+	size_t n = 0, n_bytes;
+	FILE *out;
+
+	if (!json_object_is_type(times, json_type_object))
+		return;
+	out = xopen_memstream(&text, &n_bytes);
+	json_object_object_foreach(times, server, ms)
+	{
+		struct ip_addr address;
+		uint16_t port;
+
+		if (n < TIMES_SHOWN && endpoint_parse(server, &address, &port) == 0)
+			fprintf(out, "%s%s %d ms", n++ ? ", " : "",
+				liveness_name(q->hosts, &address, port, host), json_object_get_int(ms));
+	}
+	fclose(out);
+	findings_add(steps, SEVERITY_OK, NULL, NULL, "recent answer times, by HAProxy on %s: %s", node, text);
 }
 
 static void check_instance(struct findings *steps, const struct pool_question *q,
@@ -68,6 +90,7 @@ static void check_instance(struct findings *steps, const struct pool_question *q
 		findings_add(steps, SEVERITY_WARNING, NULL, "see vipctl pool status NAME",
 			"HAProxy on %s has more faults than its node can report", node);
 	check_server_errors(steps, q->backend, report, node);
+	check_times(steps, q, report, node);
 }
 
 void why_check_balancers(struct findings *steps, const struct pool_question *q)
