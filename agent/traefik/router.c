@@ -164,7 +164,8 @@ static unsigned int schemes_of(const struct router *r, const struct router_polic
 		else if (has_name("web,http", name, n))
 			schemes |= policy->is_behind_tls && !router_only_redirects(r) ? BOTH
 										      : ROUTER_HTTP;
-		else if (has_name("websecure,https", name, n))
+		else if (has_name("websecure,https", name, n) ||
+			 (!policy->waits && has_name("web-secure,web-secured,web_secure,web-tls", name, n)))
 			schemes |= ROUTER_HTTPS;
 	return schemes;
 }
@@ -217,10 +218,14 @@ static bool is_for_all_hosts(const struct router *r)
 struct router_verdict router_judge(const struct router *r, const struct router_policy *policy)
 {
 	struct router_verdict v = judge(r, r->fault, policy), waiting;
+	struct router_policy updated = *policy;
 
 	if (router_is_open(v) && policy->has_default_backend && is_for_all_hosts(r) &&
 		!router_only_redirects(r))
 		v = judge(r, ROUTER_DEFAULT_BACKEND, policy);
+	updated.waits = ROUTERS_NONE_WAIT;
+	if (policy->waits && !router_is_open(v) && router_is_open(router_judge(r, &updated)))
+		v.fault = ROUTER_WAITS;
 	if (policy->waits != ROUTERS_ALL_WAIT && !(policy->waits && r->is_recent))
 		return v;
 	/* It closes what it has closed in 0.11.0. */

@@ -92,19 +92,21 @@ def check_content(b):
     assert "Connections from this node\n5 new/s\n7 established" in text and "traffic of this node" in text
     b.wait("view.top.error !== null")
     assert b.run("document.getElementById('sites-panel').hidden")
-    assert b.run("""(() => { view.status.sites = {count: 1, list: [{site: "shop", standing: "down", text: "<b>why"}]};
+    assert b.run("""(() => { view.status.sites = {count: 1, list: [{site: "shop", standing: "down", text: "<b>why",
+        backends: [], times: []}]};
         render(); return [...document.querySelectorAll('#sites .bad')].map(e => e.innerText); })()""") == ["down", "<b>why"]
 
     # Pools are shown where there are any.
     assert b.run("document.getElementById('pools-panel').hidden")
     text = b.run("""(() => { view.status.pools = [{name: "away", nodes: 0, wanted: 1, backends: [], server_errors: ["host2 gave 5xx"]},
             {name: "dead", nodes: 1, wanted: 2, problem: "HAProxy does not run", backends: []}, {name: "web", nodes: 2, wanted: 0, backends: [
-            {name: "shop", servers: 2, sessions: 3, requests: 1234, errors: 5}, {name: "cart", servers: 0, sessions: 0, requests: 0, errors: 0}]}];
+            {name: "shop", servers: 2, sessions: 3, requests: 1234, errors: 5, "5xx": 7},
+            {name: "cart", servers: 0, sessions: 0, requests: 0, errors: 0, "5xx": 0}]}];
         render(); return document.getElementById('pools').innerText; })()""")
     assert [line.split() for line in text.splitlines()[1:]] == [
         ["away", "none", "not", "on", "this", "node"], ["host2", "gave", "5xx"],
         ["dead", "1", "of", "2", "HAProxy", "does", "not", "run"],
-        ["web", "2", "shop", "2", "3", "1.2k", "5"], ["cart", "0", "0", "0", "0"]], text
+        ["web", "2", "shop", "2", "3", "1.2k", "5", "7"], ["cart", "0", "0", "0", "0", "0"]], text
     assert b.run("document.getElementById('overlay-count').innerText") == "12"
     assert b.run("document.querySelectorAll('#graph .member').length") == 12
     assert b.run("document.querySelectorAll('#graph .edge:not(.half)').length") >= 12
@@ -130,7 +132,7 @@ def check_keys(b):
     b.press("/", "/")
     b.type("shop")
     b.wait(f"{NAMES}.split('shop').length == 4 && {ROW}.length == 3")
-    assert b.run("[...document.querySelectorAll('#events tr')].every(r => r.innerHTML.includes('shop'))")
+    b.wait("[...document.querySelectorAll('#events tr')].every(r => r.innerHTML.includes('shop'))")
     b.press("Escape")
     b.press("Escape")
     b.wait(f"{ROW}.length == 11")

@@ -139,7 +139,7 @@ def assert_shows_what_vipctl_shows(scene):
 
     def agrees():
         lines = scene.vipctl("events", "--since=10000d").splitlines()
-        told = [" ".join(line.split()) for line in reversed(lines) if not re.fullmatch(r"[\d-]{10}", line)]
+        told = [" ".join(line.split()) for line in reversed(lines) if not re.fullmatch(r"[\d-]{10} \(.*\)", line)]
         shown = undated_events(b)
         assert shown == told
         return shown
@@ -177,7 +177,8 @@ def test_events_of_other_days_have_a_date(scene):
     newest = scene.browser.run("view.timeline.at(-1).time")
     assert rows[0].startswith(time.strftime("%T ", time.localtime(newest))) or \
         time.localtime(newest).tm_yday != time.localtime().tm_yday, "today's have none"
-    assert scene.vipctl("events", "--since=10000d").startswith(rows[-1][:10] + "\n")
+    assert scene.vipctl("events", "--since=10000d").startswith(f"{rows[-1][:10]} ({time.strftime('%Z')})\n")
+    assert re.fullmatch(r"last \d+, in \S+", text_of(scene.browser, "#events-count")), "the page names its time zone"
 
     # In this time zone the day has begun after vipd's first event.
     first = next(e["time"] for e in scene.node.events() if "seq" in e)

@@ -58,7 +58,7 @@ def test_a_site_without_a_server_is_a_problem_everywhere(sites):
     assert sites.vipctl("status", status=1).startswith(f"PROBLEM: 1 site is down: {SHOP}")
     for name in SHOP, "public":
         assert "no service matches" in sites.vipctl("why", name, status=1)
-    wait_until(lambda: "1 site is down" in sites.vipctl("events", SHOP), "the outage is an event")
+    wait_until(lambda: "site is down: " in sites.vipctl("events", SHOP), "the outage is an event")
     sites.vipctl("offer", "web:8080", offers)
     wait_standing(nodes, "ok")
     wait_until(lambda: "(was: a site is down)" in sites.vipctl("events", SHOP), "and so is its end")

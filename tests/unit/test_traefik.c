@@ -289,6 +289,7 @@ static void test_entry_points_and_tls(void **state)
 {
 	static const struct example examples[] = {
 		{SECURE, "http://a/ - https://a/ 80"},
+		{RULE R "r.entrypoints=web-secure", "http://a/ - https://a/ 80"},
 		{RULE R "r.tls.certresolver=le\n" R "r.tls.domains[0].main=a",
 			"http://a/ - https://a/ 80"},
 		{RULE R "r.tls=false", SERVED},
@@ -543,6 +544,8 @@ static void test_an_upgrade_publishes_nothing(void **state)
 		{RULE "traefik.frontend.rule=Host:a;PathPrefix:/x", "http://a/x -", "is of Traefik 1", BEFORE},
 		{RULE "traefik.internal=true\n" R "r.entrypoints=lan", NOTHING, "names lan", BEFORE},
 		{RULE, NOTHING, WAITS, {"", "", true, .waits = ROUTERS_ALL_WAIT}},
+		{RULE R "r.entrypoints=web,web-tls\n" R "r.tls=true", NOTHING, WAITS, BEFORE},
+		{RULE R "r.entrypoints=web,web-tls", "http://a/ 80 https://a/ -", NULL, BEFORE},
 	};
 
 	check(examples, ARRAY_SIZE(examples));
