@@ -321,3 +321,54 @@ def test_selected_text_stays_selected(scene):
     finally:
         scene.overlay.open_ports(scene.overlay.nodes[3])
         scene.wait_backends(2 * N_APPS + 3)
+
+
+def test_filters_by_a_name_with_its_port_an_address_or_a_verdict(scene):
+    scene.overlay.close_ports(scene.overlay.nodes[3])
+    try:
+        b = scene.open()
+        b.wait(f"{NAMES}[0] == 'db.vip.internal'")
+        for text, name in ("degraded", "db"), ("http://cart.vip.internal/a?b", "cart"), ("db:5432", "db"):
+            filter_by(b, text, [f"{name}.vip.internal"])
+        b.wait(f"{EVENTS}[0]?.includes('db.vip.internal:5432 degraded') && !{EVENTS}.join().includes('vipd')")
+        filter_by(b, "9.0.3", ["cart.vip.internal"])
+    finally:
+        scene.overlay.open_ports(scene.overlay.nodes[3])
+        scene.wait_backends(2 * N_APPS + 3)
+
+
+def test_a_part_of_a_name_finds_vips_and_hosts(scene):
+    node = scene.overlay.nodes[2]
+    scene.services.write(node, "[blueprints]\nvip = blueprints:80\nport = 8080\n", "blueprints")
+    try:
+        filter_by(scene.open(), "blue", ["blueprints.vip.internal", "db.vip.internal"])
+    finally:
+        scene.services.remove(node, "blueprints")
+        scene.wait_backends(2 * N_APPS + 3)
+
+
+def test_the_banner_is_not_ok_while_most_vips_are_degraded(scene):
+    b = scene.open()
+    scene.stop_server(scene.overlay.nodes[1])
+    try:
+        b.wait(f"document.getElementById('summary').innerText.startsWith('DEGRADED: {N_APPS} of')")
+        filter_by(b, "app77:80", ["app77.vip.internal"])
+        b.wait(f"/^\\S+ app77.vip.internal:80 and {N_APPS - 1} more degraded/.test({EVENTS}[0])")
+    finally:
+        scene.start_server(scene.overlay.nodes[1])
+        scene.wait_backends(2 * N_APPS + 3)
+
+
+def test_keys_act_where_the_focus_is(scene):
+    b, focus = scene.open(), "(document.activeElement.id || document.activeElement.localName)"
+    b.run("document.getElementById('events-all').click(); document.getElementById('events').focus()")
+    b.wait("document.getElementById('events').scrollHeight > 1000")
+    b.call("Input.dispatchKeyEvent", type="rawKeyDown", key="ArrowDown", windowsVirtualKeyCode=40)
+    b.wait(f"document.getElementById('events').scrollTop > 0 && {focus} == 'events'")
+    b.run("document.querySelector('tr.vip').focus()")
+    b.press(" ", " ")
+    b.wait("!!document.querySelector('tr.detail .host')")
+    b.run("document.querySelector('#graph circle[tabindex]').focus()")
+    b.press("Escape")
+    b.press("Escape")
+    assert b.run(f"!document.querySelector('tr.detail') && {focus}") == "circle"

@@ -62,9 +62,13 @@ def set_clocks(node, wall, uptime):
         file.write(struct.pack("qq", wall, uptime))
 
 
-def start_with_clocks(node):
+def with_clocks(node):
     (node.dir / "clocks").write_bytes(bytes(16))
-    node.start(before=["env", f"LD_PRELOAD={BUILD}/tests/netns/clockshim.so", f"CLOCKSHIM_FILE={node.dir}/clocks"])
+    return ["env", f"LD_PRELOAD={BUILD}/tests/netns/clockshim.so", f"CLOCKSHIM_FILE={node.dir}/clocks"]
+
+
+def start_with_clocks(node):
+    node.start(before=with_clocks(node))
 
 
 def nonces(sent):

@@ -6,19 +6,18 @@ Docker is a stand-in, because a thousand containers would take an hour. VIPD_SEE
 number of sets."""
 import concurrent.futures
 import contextlib
-import hashlib
 import http.client
 import json
 import os
 import random
 import re
-import sys
 import time
 import types
 import urllib.parse
 
 import pytest
-from cluster import PATIENCE, REPO, wait_until
+from cluster import PATIENCE, wait_until
+from containers_standin import Containers, start_mirror
 from port import connect_in
 from programs import Traefik
 from tagged import running
@@ -26,38 +25,8 @@ from test_traefik_compared import ENTRY_POINTS, PORTS, TLS, start_pool
 from traefik_drawn import R, S, Drawn, Request, draw
 
 ROUND = 20  # sets that run together
-FIRST_PORT = 20000
 SEEN_BY_SERVER = ["host", "x-real-ip", "x-secret", "x-forwarded-prefix", "x-forwarded-proto"]
 SEEN_BY_CLIENT = re.compile(r"x-|access-control-|strict-|content-security|referrer-|permissions-|vary|location")
-
-
-class Containers:
-    """The stand-in for Docker."""
-
-    def __init__(self, node, name):
-        self.node, self.socket, self.file = node, node.dir / f"{name}.sock", node.dir / f"{name}.json"
-        self.run({})
-        node.spawn(name, [sys.executable, REPO / "tests/standin/docker.py", self.socket, "1", self.file])
-        wait_until(self.socket.exists, "the stand-in for Docker listens")
-
-    def options(self):
-        return {"docker": self.socket}
-
-    def run(self, containers):
-        """Replaces all. `containers` is {name: labels}, and each gets the next port."""
-        answers = {"/_ping": "OK", "/containers/json": [], "/events": []}
-        for port, (name, labels) in enumerate(containers.items(), FIRST_PORT):
-            labels = {key: value.replace("PORT", str(port)) for key, value in labels.items()}
-            id_ = hashlib.sha256(repr((name, labels)).encode()).hexdigest()
-            answers["/containers/json"].append({"Id": id_, "Labels": labels, "State": "running", "Ports": [
-                {"IP": "0.0.0.0", "PrivatePort": port, "PublicPort": port, "Type": "tcp"}]})
-            answers[f"/containers/{id_}/json"] = {
-                "Id": id_, "Name": f"/{name}", "Config": {"Labels": labels}, "HostConfig": {"NetworkMode": "bridge"},
-                "State": {"Status": "running", "Running": True, "StartedAt": "2026-01-01T00:00:00Z"},
-                "NetworkSettings": {"Networks": {"bridge": {"IPAddress": self.node.address}}}}
-            answers["/events"] = [{"Type": "container", "Action": "start", "Actor": {"ID": id_}}]
-        self.file.with_suffix(".new").write_text(json.dumps(answers))
-        self.file.with_suffix(".new").rename(self.file)
 
 
 def plain(path):
@@ -151,7 +120,7 @@ class Comparison:
 def comparison(own_cluster):
     node = own_cluster.nodes[0]
     node.run("ip route del default")
-    node.spawn("mirror", [sys.executable, REPO / "tests/standin/mirror.py", str(FIRST_PORT), str(FIRST_PORT + 50)])
+    start_mirror(node)
     of_pool, of_traefik = Containers(node, "pool"), Containers(node, "traefik")
     with running(Traefik, node, docker=of_traefik, entry_points=ENTRY_POINTS, file={}):
         start_pool(own_cluster, of_pool)

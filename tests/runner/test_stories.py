@@ -18,6 +18,7 @@ NEEDS = {
     "netns/test_database_sessions.py": "databases",
     "netns/test_docker.py": "Docker or Podman",
     "netns/test_failovers.py": "the time for vipd's default time-outs",
+    "netns/test_left_out.py": "half a minute",
     "netns/test_nomad.py": "Nomad",
     "netns/test_other_database.py": "databases",
     "netns/test_overlay_versions.py": "the last release",

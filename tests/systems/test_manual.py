@@ -16,3 +16,8 @@ def environment():
 @pytest.mark.parametrize("page", ["readme_page", "first_page", "mesos_page", "outage_page", "security_page"])
 def test_the_manual_is_right(environment, page):
     run_in_guest(f"tests/systems/{page}_scenario.py", **environment)
+
+
+@pytest.mark.long
+def test_the_dashboard_shows_a_crash(environment):
+    run_in_guest("tests/systems/dashboard_scenario.py", guest=["--memory", "3G"], **environment)
