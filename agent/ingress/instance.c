@@ -9,6 +9,13 @@
  * the node for a moment. A newer version is tried at once. */
 #define REFUSAL_BACKOFF (600 * NSEC_PER_SEC)
 
+static void free_policy(struct router_policy *p)
+{
+	free((char *)p->entry_points);
+	free((char *)p->middlewares);
+	free((char *)p->hosts);
+}
+
 void instance_done(struct pool_instance *i)
 {
 	free(i->name);
@@ -18,8 +25,7 @@ void instance_done(struct pool_instance *i)
 	free(i->hosts);
 	free(i->vips);
 	free(i->logins);
-	free((char *)i->routers.entry_points);
-	free((char *)i->routers.middlewares);
+	free_policy(&i->routers);
 	free(i->refusal);
 	json_object_put(i->ports);
 	pool_faults_done(&i->faults);
@@ -38,6 +44,7 @@ static struct router_policy copy_policy(const struct router_policy *p)
 
 	copy.entry_points = copy_of(p->entry_points);
 	copy.middlewares = copy_of(p->middlewares);
+	copy.hosts = copy_of(p->hosts);
 	return copy;
 }
 
@@ -58,8 +65,7 @@ void instance_take_vips(struct pool_instance *i, const struct pool *p)
 {
 	instance_set(&i->vips, vips_of_pool(p));
 	i->publishes = vips_are_published_by(p);
-	free((char *)i->routers.entry_points);
-	free((char *)i->routers.middlewares);
+	free_policy(&i->routers);
 	i->routers = copy_policy(&p->routers);
 	instance_set(&i->logins, list_logins(p));
 }

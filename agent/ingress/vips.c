@@ -215,6 +215,15 @@ static void reserve_others(struct gathering *g, const struct host_route *vips, s
 		add_hosts(&g->of_tasks, pools->left[i].wish);
 	for (size_t i = 0; i < g->of_tasks.n; i++)
 		reserve(g, g->of_tasks.strings[i], "");
+	/* An application whose routers are all left out has no wish. */
+	for (size_t i = 0; i < g->table->n_rejections; i++) {
+		const struct rejection *r = &g->table->rejections[i];
+
+		for (const char *at = r->value; r->reason == REJECT_ROUTER && strchr(at, '/'); at = strchrnul(at, ' ')) {
+			at += *at == ' ';
+			reserve(g, at, "");
+		}
+	}
 	for (const struct host_route *r = vips; r < vips + n; r++)
 		for (size_t k = 0; k < r->vip->n_backends; k++) {
 			const struct backend_options *o = options_or_none(options_of(r->vip, k));

@@ -35,9 +35,11 @@ static struct router_policy policy_for(
 	const struct router told = *r;
 
 	for (size_t i = 0; i < f->n_pools; i++) {
-		if (!pool_has_traefik(f->pools[i]) && f->pools[i]->routers.waits != ROUTERS_ALL_WAIT)
+		if (!pool_has_traefik(f->pools[i]) && !pool_misspells_traefik(f->pools[i]))
 			continue;
 		policy = f->pools[i]->routers;
+		if (!pool_has_traefik(f->pools[i]))
+			policy.waits = ROUTERS_ALL_WAIT;
 		*r = definitions_apply(f->definitions, owner, task, &told, &policy);
 		if (!router_judge(r, &policy).fault)
 			return policy;

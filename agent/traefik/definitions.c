@@ -11,6 +11,8 @@
 
 /* A router may use so many middlewares, with its chains and their links. This also ends a chain that contains itself. */
 #define USED_MAX 64
+/* Their headers must fit into what HAProxy keeps free of a buffer (tune.maxrewrite). */
+#define STEPS_BYTES_MAX 4000
 
 struct definition {
 	const char *task, *service;
@@ -22,7 +24,8 @@ struct definition {
 struct definitions {
 	struct arena *arena;
 	json_object *lines;
-	/* Each definition is known as "OWNER TASK NAME". The owner's first one of a name is also known as "OWNER  NAME". */
+	/* Each definition is known as "OWNER TASK NAME". The owner's first one of a name is also known as "OWNER  NAME".
+	 * "OWNER TASK " says that the task's line has arrived. */
 	struct strset keys;
 	size_t n;
 	struct definition *list; /* By number in `keys`. */
@@ -64,13 +67,14 @@ static struct definition *put(struct definitions *d, const char *key, struct def
 	return &d->list[k];
 }
 
-static bool is_known(json_object *labels)
+static bool may_restrict(json_object *labels)
 {
 	const struct lh_entry *first = json_object_is_type(labels, json_type_object)
 					       ? lh_table_head(json_object_get_object(labels))
 					       : nullptr;
+	enum middleware_kind kind = first ? middleware_kind_of(lh_entry_k(first)) : MIDDLEWARE_UNKNOWN;
 
-	return first && middleware_kind_of(lh_entry_k(first));
+	return !kind || kind == MIDDLEWARE_CHAIN || *text_at(labels, "headers.allowedhosts");
 }
 
 void definitions_add(struct definitions *d, const char *owner, const char *task, const char *text)
@@ -82,6 +86,7 @@ void definitions_add(struct definitions *d, const char *owner, const char *task,
 		json_object_array_add(d->lines, line);
 	if (!json_object_is_type(all, json_type_object))
 		return;
+	(void)put(d, key_of(d, owner, task, ""), (struct definition){task, task});
 	json_object_object_foreach(all, name, labels)
 	{
 		const struct definition own = {task, get_text(line, "service", task), labels};
@@ -89,8 +94,8 @@ void definitions_add(struct definitions *d, const char *owner, const char *task,
 
 		(void)put(d, key_of(d, owner, task, name), own);
 		first = put(d, key_of(d, owner, "", name), own);
-		/* The releases of one service may differ, unless one of them may ask for a password. */
-		first->is_disputed |= (strcmp(first->service, own.service) != 0 || !is_known(labels)) &&
+		/* The releases of one service may differ, unless one of them may keep clients out. */
+		first->is_disputed |= (strcmp(first->service, own.service) != 0 || may_restrict(labels) || may_restrict(first->labels)) &&
 				      !json_object_equal(first->labels, labels);
 	}
 }
@@ -103,7 +108,7 @@ struct use {
 	const struct router_policy *policy;
 	json_object *steps;
 	size_t n;
-	bool changes_url, redirects;
+	bool changes_url, redirects, is_recent;
 	struct router_flaw flaw;
 };
 
@@ -148,12 +153,14 @@ static struct router_flaw find_flaw(const struct use *u, struct definition *def,
 
 static void use(struct use *u, const char *task, const char *name)
 {
-	struct definition *def = find(u, task, name) ?: find(u, "", name);
+	/* Without its line, the task may have a definition of its own that is not known here. */
+	struct definition *def = find(u, task, name) ?: find(u, task, "") ? find(u, "", name) : nullptr;
 	const struct middleware *m;
 
 	if (strcmp(name, ROUTER_NO_SERVICE) == 0) {
 		json_object_array_add(u->steps, json_object_new_string(name));
 		u->n++;
+		u->is_recent = true;
 		return;
 	}
 	if (u->flaw.fault || router_ignores(u->policy, name))
@@ -165,6 +172,7 @@ static void use(struct use *u, const char *task, const char *name)
 	if (u->flaw.fault)
 		return;
 	m = def->read;
+	u->is_recent |= m->kind != MIDDLEWARE_TO_HTTPS || !find(u, task, name);
 	for (size_t i = 0; m->kind == MIDDLEWARE_CHAIN && i < m->words.n; i++)
 		use(u, def->task, m->words.list[i]);
 	u->changes_url |= m->kind >= MIDDLEWARE_REDIRECT;
@@ -179,18 +187,21 @@ static void use_all(struct use *u, const char *task, struct router *r)
 	struct arena *arena = u->d->arena;
 	AUTO_JSON json_object *steps = u->steps = json_object_new_array();
 	char *rest = arena_strdup(arena, r->middlewares);
+	const char *text;
 
 	while (rest)
 		use(u, task, strsep(&rest, ","));
+	text = json_object_to_json_string_ext(steps, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE);
+	if (!u->flaw.fault && strlen(text) > STEPS_BYTES_MAX)
+		u->flaw = (struct router_flaw){ROUTER_TOO_LARGE, "", "4,000 bytes of middlewares"};
 	r->flaw = u->flaw;
 	if (u->flaw.fault || !u->n)
 		return;
 	r->middlewares = "";
-	r->is_recent = true;
-	r->redirects |= u->redirects && !u->policy->waits;
+	r->is_recent |= u->is_recent;
+	r->redirects |= u->redirects && !(u->policy->waits && r->is_recent);
 	if (length_of(steps))
-		r->steps = arena_strdup(
-			arena, json_object_to_json_string_ext(steps, JSON_C_TO_STRING_PLAIN));
+		r->steps = arena_strdup(arena, text);
 }
 
 struct router definitions_apply(struct definitions *d, const char *owner, const char *task,

@@ -11,6 +11,8 @@
 #include "agent/traefik/traefik_rule.h"
 
 #define WORDS_MAX 32
+/* HAProxy refuses a much longer replacement, or list of expressions, and with it the whole pool. */
+#define SHORT_MAX 500
 #define REQUEST_HEADERS "headers.customrequestheaders."
 #define ANSWER_HEADERS "headers.customresponseheaders."
 /* vipd sets at most so many headers of an answer for other keys than those above. */
@@ -198,6 +200,12 @@ static const char *list_of(const struct reading *g, const char *key)
 	return text;
 }
 
+static void keep_short(const struct reading *g, const char *key)
+{
+	if (strlen(text_of(g, key)) > SHORT_MAX)
+		refuse(g, ROUTER_TOO_LARGE, key, "500 bytes");
+}
+
 static struct expression expression_at(const struct reading *g, const char *key, const char *text)
 {
 	struct expression e = expression_read(g->arena, text);
@@ -285,6 +293,7 @@ static const char *read_origin_patterns(const struct reading *g)
 	struct middleware_words all = words_of(g, key);
 	const char *pcre = nullptr;
 
+	keep_short(g, key);
 	for (size_t i = 0; i < all.n; i++) {
 		struct expression e = expression_at(g, key, all.list[i]);
 
@@ -303,6 +312,9 @@ static void read_origins(const struct reading *g)
 	const char *exposed = list_of(g, "headers.accesscontrolexposeheaders");
 
 	m->words = words_of(g, "headers.accesscontrolalloworiginlist");
+	/* In spite of quotes, it would end HAProxy's condition. */
+	if (strchr(text_of(g, "headers.accesscontrolalloworiginlist"), '}'))
+		refuse(g, ROUTER_VALUE, "headers.accesscontrolalloworiginlist", "an origin");
 	m->origin_pcre = read_origin_patterns(g);
 	m->varies_by_origin = is_on(g, "headers.addvaryheader");
 	add_header(&m->answer, "access-control-allow-credentials", credentials, false);
@@ -356,6 +368,7 @@ static void read_redirect(const struct reading *g)
 	struct middleware *m = g->to;
 
 	m->expression = expression_at(g, "redirectregex.regex", text_of(g, "redirectregex.regex"));
+	keep_short(g, "redirectregex.replacement");
 	m->replacement = expression_replacement(
 		g->arena, &m->expression, text_of(g, "redirectregex.replacement"));
 	m->is_permanent = is_on(g, "redirectregex.permanent");

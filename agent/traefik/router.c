@@ -134,6 +134,14 @@ static bool is_ignored(const struct router_policy *policy, const char *name, int
 	return false;
 }
 
+bool router_pool_has_host(const struct router_policy *policy, const char *host)
+{
+	AUTO_FREE char *wild = xasprintf("*%s", strchrnul(host, '.'));
+
+	return policy->hosts && (has_name(policy->hosts, host, (int)strlen(host)) ||
+					has_name(policy->hosts, wild, (int)strlen(wild)));
+}
+
 bool router_ignores(const struct router_policy *policy, const char *middleware)
 {
 	return is_ignored(policy, middleware, (int)strlen(middleware));

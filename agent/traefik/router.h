@@ -124,8 +124,11 @@ struct router_policy {
 	bool takes_proxy_protocol;
 	bool has_default_backend; /* So no host name is left for a router that names none. */
 	/* Nobody has updated the pool since 0.11.0. It leaves out the routers that this release has left out, because a team
-	 * may rely on that. It leaves out all if it spells the group in another way than "traefik". */
+	 * may rely on that. These are all of the group "traefik" if the pool spells that in another way. */
 	enum { ROUTERS_NONE_WAIT, ROUTERS_RECENT_WAIT, ROUTERS_ALL_WAIT } waits;
+	/* The hosts of the pool's own rules, such as "a.org,*.b.org"; NULL if there are none. Those of `hostReg` are missing.
+	 * So a router without a host gets the paths that such a rule leaves, if another router of its owner names the host. */
+	const char *hosts;
 };
 #define ROUTER_POLICY_DEFAULT ((struct router_policy){"", "", true})
 
@@ -142,6 +145,8 @@ struct router_verdict {
 	bool yields;
 };
 struct router_verdict router_judge(const struct router *r, const struct router_policy *policy);
+/* Returns whether a rule of the pool names the host. */
+bool router_pool_has_host(const struct router_policy *policy, const char *host);
 /* Returns whether the pool does without this middleware. */
 bool router_ignores(const struct router_policy *policy, const char *middleware);
 /* Leaves those of the router's routes that count in a pool with this policy. */

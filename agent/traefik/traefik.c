@@ -135,6 +135,7 @@ struct reading {
 	size_t n;
 	struct entry *entries;
 	json_object *definitions; /* The middlewares by their names. */
+	bool uses_middlewares;    /* A router names one that the pool looks up. */
 };
 
 /* NOLINTNEXTLINE(bugprone-macro-parentheses): the first argument is declared */
@@ -347,7 +348,8 @@ static bool restricts(const struct reading *g, const char *name)
 	return found;
 }
 
-/* Those that only redirect to HTTPS, or that vipd does without, are settled here. The pool looks the others up. */
+/* Those that only redirect to HTTPS, or that vipd does without, are settled here. The pool looks the others up.
+ * Rare: a pool's node with 0.11.0 leaves a router out whose redirect follows an ignored middleware that changes the URL. */
 static void take_middleware(const struct reading *g, struct traefik_router *t, const char *label,
 	const char *name, bool *changes_url)
 {
@@ -575,7 +577,7 @@ static bool set_routes(struct arena *arena, struct router *r, const struct traef
 	r->routes = arena_array(arena, TRAEFIK_ROUTES_MAX, sizeof(*r->routes));
 	for (const struct traefik_route *t = rule->routes; t && t < rule->routes + rule->n && fits;
 		t++) {
-		if (*t->host != '*' || !rule->is_vague || (serves_all && !rule->is_conditional))
+		if (*t->host != '*' || !rule->is_vague || (serves_all && (r->fault != ROUTER_CONDITION || *r->middlewares)))
 			fits = add_routes(arena, r, t->host, t, left);
 		for (size_t k = 0; *t->host == '*' && k < hosts->n && fits; k++)
 			if (*hosts->strings[k] != '*' &&
@@ -711,7 +713,7 @@ static const char *write_definitions(const struct reading *g, bool has_more_labe
 	AUTO_JSON json_object *line = json_object_new_object();
 	const struct entry *spoiler = NULL;
 
-	if (!json_object_object_length(g->definitions))
+	if (!json_object_object_length(g->definitions) && !g->uses_middlewares)
 		return NULL;
 	if (g->in->service)
 		put_text(g, line, "service", g->in->service);
@@ -757,6 +759,8 @@ struct traefik_routers traefik_read(struct arena *arena, const struct traefik_in
 	}
 	g.definitions = read_definitions(&g);
 	all = read_routers(&g);
+	for (size_t i = 0; i < all.n; i++)
+		g.uses_middlewares |= *all.list[i].router.middlewares != '\0';
 	if (beyond)
 		refuse_all(&all, beyond->key, "500 labels");
 	all.middlewares = write_definitions(&g, beyond);

@@ -111,10 +111,12 @@ def test_a_rule_without_a_host_takes_no_name_of_others(host):
         "backends": [{"name": "own", "protocol": "HTTP", "services": [{"vip": "nobody.vip.internal:80"}]}]})
     (host.node.dir / "offers").mkdir(exist_ok=True)
     (host.node.dir / "offers/file.conf").write_text("[file]\nvip = file:80\nport = 9\nhost = file.test\n")
-    host.docker.run({"all": router("all", "PathPrefix(`/`)"), "shop": router("shop")})
+    policy = {f"{R}shop.middlewares": "safe", f"{M}safe.headers.contentSecurityPolicy": "img-src a.test; " * 240}
+    host.docker.run({"all": router("all", "PathPrefix(`/`)"), "shop": router("shop", **policy)})
     assert host.wait_served("any.test")["port"] == FIRST_PORT
     wait_until(lambda: (host.get("shop.test") or {}).get("port") == FIRST_PORT + 1, "the longer rule wins")
     assert [host.get(name) for name in ("own.test", "OWN.test:80", "file.test")] == [None] * 3
+    assert all(host.get("shop.test", path="/large") for _ in range(10)), "a long header fits beside a large body"
     forged = dict(host.get("any.test", "-H", "X-Real-Ip: 192.0.2.1")["headers"])
     assert forged["x-real-ip"] == host.client.address
 

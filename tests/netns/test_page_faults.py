@@ -41,8 +41,9 @@ def test_a_sites_row_names_the_server_with_errors_and_the_slow_one(own_cluster, 
     sites = Sites(own_cluster).start()
     node = sites.private
     servers = [serve(node, 8080), serve(node, 8081, status=500), serve(node, 8082, seconds=0.15)]
-    for port in 8080, 8081, 8082:
-        sites.vipctl("offer", "web:80", f"--port={port}", f"--dir={node.dir}/offers")
+    (node.dir / "offers").mkdir(exist_ok=True)
+    (node.dir / "offers/web.conf").write_text("".join(f"[web{i}]\nvip = web:80\nport = {8080 + i}\n" for i in range(3)))
+    wait_until(lambda: [len(v["backends"]) for v in node.api("/v1/table")] == [3], "all three are offered")
     sites.expose("web:80", SHOP, status=None)
     with Browser(tmp_path, sites.public.netns) as b:
         b.size(*PHONE)
@@ -82,8 +83,9 @@ def test_an_unplugged_host_counts_truly_and_the_others_know_the_remedy(overlay, 
     (one, two, three), services = overlay.nodes, Services(overlay)
     for node, name in zip(overlay.nodes, "abc"):
         services.write(node, f"[{name}]\nvip = {name}:80\nport = 8080\n")
+    services.write(one, "[closed]\nvip = b:80\nport = 9\n", "closed")
     services.start()
-    services.wait([two], "b.vip.internal:80")
+    wait_until(lambda: two.address in services.backends(one, "b.vip.internal:80"), "b has a working backend")
     services.wait([three], "c.vip.internal:80")
     with Browser(tmp_path, one.netns) as b:
         b.open(URL)

@@ -337,21 +337,11 @@ def test_filters_by_a_name_with_its_port_an_address_or_a_verdict(scene):
         scene.wait_backends(2 * N_APPS + 3)
 
 
-def test_a_part_of_a_name_finds_vips_and_hosts(scene):
-    node = scene.overlay.nodes[2]
-    scene.services.write(node, "[blueprints]\nvip = blueprints:80\nport = 8080\n", "blueprints")
-    try:
-        filter_by(scene.open(), "blue", ["blueprints.vip.internal", "db.vip.internal"])
-    finally:
-        scene.services.remove(node, "blueprints")
-        scene.wait_backends(2 * N_APPS + 3)
-
-
 def test_the_banner_is_not_ok_while_most_vips_are_degraded(scene):
     b = scene.open()
     scene.stop_server(scene.overlay.nodes[1])
     try:
-        b.wait(f"document.getElementById('summary').innerText.startsWith('DEGRADED: {N_APPS} of')")
+        b.wait(f"document.getElementById('summary').innerText.startsWith('DEGRADED: {N_APPS} of')", 90)
         filter_by(b, "app77:80", ["app77.vip.internal"])
         b.wait(f"/^\\S+ app77.vip.internal:80 and {N_APPS - 1} more degraded/.test({EVENTS}[0])")
     finally:
@@ -372,3 +362,13 @@ def test_keys_act_where_the_focus_is(scene):
     b.press("Escape")
     b.press("Escape")
     assert b.run(f"!document.querySelector('tr.detail') && {focus}") == "circle"
+
+
+def test_a_part_of_a_name_finds_vips_and_hosts(scene):
+    node = scene.overlay.nodes[2]
+    scene.services.write(node, "[blueprints]\nvip = blueprints:80\nport = 8080\n", "blueprints")
+    try:
+        filter_by(scene.open(), "blue", ["blueprints.vip.internal", "db.vip.internal"])
+    finally:
+        scene.services.remove(node, "blueprints")
+        scene.wait_backends(2 * N_APPS + 3)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Answers each request with what it has got, as JSON: {"port", "method", "path", "headers"}.
+"""Answers each request with what it has got, as JSON: {"port", "method", "path", "headers"}. Spaces follow for /large.
 
     mirror.py FIRST-PORT LAST-PORT"""
 import asyncio
@@ -17,6 +17,7 @@ async def serve(reader, writer):
             method, path, _ = first.split()
             body = json.dumps({"port": writer.get_extra_info("sockname")[1], "method": method, "path": path,
                                "headers": headers})
+            body += " " * 100000 * (path == "/large")
             writer.write(f"{HEAD}{len(body)}\r\n\r\n{body}".encode())
     except (asyncio.IncompleteReadError, ConnectionError):
         writer.close()

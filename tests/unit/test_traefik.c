@@ -44,7 +44,8 @@ struct pool {
 	} *containers;
 };
 
-/* The labels "owner" and "service" stand for what the container's source says. */
+/* The labels "owner" and "service" stand for what the container's source says. With "unheard" as the last one, its
+ * definitions do not arrive. */
 static void read_container(struct pool *p, const struct task_label *labels, size_t n)
 {
 	const char *owner = "docker", *service = "web-shop";
@@ -57,7 +58,8 @@ static void read_container(struct pool *p, const struct task_label *labels, size
 	*c = (struct container){owner, arena_printf(p->arena, "c%zu", p->n_containers),
 		traefik_read(p->arena, &(struct traefik_input){n, labels, "docker", service})};
 	assert_null(strstr(str_or(c->all.middlewares, ""), "secret"));
-	definitions_add(p->definitions, owner, c->name, c->all.middlewares);
+	if (!n || strcmp(labels[n - 1].key, "unheard") != 0)
+		definitions_add(p->definitions, owner, c->name, c->all.middlewares);
 }
 
 static void add_container(struct pool *p, const struct container *c)
@@ -162,7 +164,7 @@ static const char *ask(const struct pool *p, const char *url)
 	const struct entry *e;
 	bool marked;
 
-	if (longest(p, "*:HTTP/") && !longest(p, wish_key_for(p->arena, host, false, "/")) &&
+	if (longest(p, "*:HTTP/") && !router_pool_has_host(&p->policy, host) && !longest(p, wish_key_for(p->arena, host, false, "/")) &&
 		!longest(p, arena_printf(p->arena, "%s" WISH_OWN, host)))
 		host = "*";
 	marked = *url != 'b' && longest(p, wish_key_for(p->arena, host, false, "/"));
@@ -440,6 +442,8 @@ static void test_a_condition_alone_closes_nothing(void **state)
 #define ADD M "add.addprefix.prefix=/y\n"
 #define WITH(names) RULE R "r.middlewares=" names "\n"
 #define HEADERS(keys) WITH("h") M "h.headers." keys
+#define TIMES_8(text) text text text text text text text text
+#define LONG TIMES_8(TIMES_8(TIMES_8("a")))
 #define REDIRECT(regex) WITH("go") M "go.redirectregex.replacement=/\n" M "go.redirectregex.regex=" regex
 
 static void test_middlewares_are_applied(void **state)
@@ -466,6 +470,10 @@ static void test_middlewares_are_applied(void **state)
 		{HEADERS("stsSeconds=1 2"), NOTHING, "not a number"},
 		{HEADERS("referrerPolicy=\xc3\xa4"), NOTHING, "not plain ASCII"},
 		{HEADERS("contentSecurityPolicy=$NONCE"), NOTHING, "contentsecuritypolicy"},
+		{HEADERS("accessControlAllowOriginList=a,}"), NOTHING, "not an origin"},
+		{HEADERS("accessControlAllowOriginListRegex=" TIMES_8(TIMES_8("^a\\d\\d\\d")) "a"), NOTHING, "500 bytes"},
+		{WITH("go") M "go.redirectregex.regex=a\n" M "go.redirectregex.replacement=" LONG, NOTHING, "500 bytes"},
+		{WITH(TIMES_8("h,") "h") M "h.headers.referrerPolicy=" LONG, NOTHING, "4,000 bytes"},
 		{HEADERS("customRequestHeaders.a b=c"), NOTHING, "is not known"},
 		{HEADERS("customResponseHeaders.Content-Length=1"), NOTHING, "content-length"},
 		{REDIRECT("^(a+)+$"), NOTHING, "go.redirectregex.regex: router r is left out: this "
@@ -492,7 +500,10 @@ static void test_middlewares_of_other_services(void **state)
 		{WITH("cut") NEXT CUT NEXT M "cut.stripprefix.prefixes=/z\nservice=other", NOTHING,
 			"defined by several services"},
 		{WITH("cut") NEXT CUT NEXT M "cut.basicauth.users=secret", NOTHING, "defined by several"},
-		{WITH("cut") NEXT M "cut.basicauth.users=secret\n" NEXT CUT, NOTHING, "restricts access"},
+		{WITH("cut") NEXT M "cut.basicauth.users=secret\n" NEXT CUT, NOTHING, "defined by several"},
+		{WITH("all") NEXT CUT M "all.chain.middlewares=cut\n" NEXT CUT M "all.chain.middlewares=cut,pw@file", NOTHING,
+			"defined by several"},
+		{WITH("cut") "unheard=yes\n" NEXT CUT, NOTHING, "no running service"},
 		{WITH("all") NEXT M "all.chain.middlewares=staff\n" PASSWORD, NOTHING, "restricts access"},
 	};
 
@@ -516,7 +527,13 @@ static void test_a_rule_without_a_host(void **state)
 		{ALL NEXT GUARDED R "x.rule=HostRegexp(`^[a-z]+\\.b$`)", "http://a.b/ -", "router x"},
 		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`) && Method(`POST`)",
 			"http://a/ 81 http://a/x -", "router x"},
-		/* It gets nothing of another owner's name. */
+		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`) && Query(`a`, `b`)",
+			"http://a/ 81 http://a/x -", "router x"},
+		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`)\n" R "x.entrypoints=lan\n" R "x.priority=99\n" NEXT RULE R "r.priority=50",
+			"http://b/ 81 http://b/x - http://a/x 80", "router x"},
+		/* It gets nothing of another owner's name, nor of the pool's. */
+		{ALL NEXT R "r.rule=Host(`a.org`) && PathPrefix(`/x`)", "http://a.org/x 80 http://b/ 81 http://a.org/ -", NULL,
+			{"", "", true, .hosts = "*.org"}},
 		{ALL R "all.priority=99\n" NEXT RULE "owner=consul", SERVED " http://b/ 81"},
 		{ALL NEXT BLOG "owner=consul", NOTHING},
 		{ALL NEXT WITH("staff") "owner=consul", NOTHING, "router r"},
@@ -535,6 +552,7 @@ static void test_an_upgrade_publishes_nothing(void **state)
 		{RULE, SERVED, NULL, BEFORE},
 		{WITH("up") TO_HTTPS, "http://a/ redirect https://a/ 80", NULL, BEFORE},
 		{WITH("cut") CUT, SERVED, NULL, {"", "cut", true, .waits = ROUTERS_RECENT_WAIT}},
+		{WITH("cut,up") CUT TO_HTTPS, "http://a/ redirect https://a/ 80", NULL, {"", "cut", true, .waits = ROUTERS_RECENT_WAIT}},
 		{RULE "traefik.internal=true", NOTHING, WAITS, BEFORE},
 		{WITH("cut") CUT, NOTHING, WAITS, BEFORE},
 		{WITH("up") NEXT TO_HTTPS, NOTHING, WAITS, BEFORE},

@@ -117,12 +117,10 @@ static void put_answer_headers(const struct writer *w, const struct middleware *
 /* Returns an expression for the path in any spelling: a request may have "%61" for "a", and "//" for "/". */
 static const char *spell_path(const struct writer *w, const char *path)
 {
-	const char *text = "";
+	char *text = arena_alloc(w->arena, 20 * strlen(path) + 1), *end = text;
 
-	for (const char *c = path; *c; c++)
-		text = *c == '/' ? arena_printf(w->arena, "%s(?:/|%%2[Ff])/*+", text)
-				 : arena_printf(w->arena, "%s(?:\\x%02x|%%(?i:%02x))", text, (unsigned int)*c,
-					   (unsigned int)*c);
+	for (const unsigned char *c = (const unsigned char *)path; *c; c++)
+		end += *c == '/' ? sprintf(end, "(?:/|%%2[Ff])/*+") : sprintf(end, "(?:\\x%02x|%%(?i:%02x))", *c, *c);
 	return text;
 }
 

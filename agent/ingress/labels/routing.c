@@ -88,6 +88,8 @@ static bool beats(const struct routing_claim *c, const struct routing_claim *oth
 
 	if ((c->by_pattern || other->by_pattern) && strcmp(c->owner, other->owner) != 0)
 		return !c->by_pattern;
+	if (c->by_pattern != other->by_pattern && (c->by_pattern ? c : other)->verdict.is_weak)
+		return !c->by_pattern;
 	if (c->verdict.yields != other->verdict.yields)
 		return other->verdict.yields;
 	if (strcmp(c->owner, other->owner) != 0 || (!c->router && !other->router))
@@ -309,16 +311,17 @@ static int compare_claims(const void *pa, const void *pb)
 }
 
 /* Adds the claims with a wildcard host that match this host. Rejected routers with `is_weak`, such as those for an
- * unknown entry point of Traefik, are skipped because they would block too much: a dashboard for the LAN claims /api of
- * all hosts. Among the names that nobody has, each pattern may match. */
+ * unknown entry point of Traefik, count only against a router without a host, because they would block too much: a
+ * dashboard for the LAN claims /api of all hosts. Among the names that nobody has, each pattern may match. */
 static void add_patterns(struct host *h, const struct routing_claim *patterns, size_t n)
 {
 	struct routing_claim *all = NULL;
 
 	for (const struct routing_claim *c = patterns; c < patterns + n; c++) {
 		AUTO_FREE char *pattern = xstrndup(c->route, strcspn(c->route, "/"));
+		bool is_idle = c->verdict.is_weak ? !h->for_all || c->verdict.yields : !h->for_all && is_open(c);
 
-		if (c->verdict.is_weak || (*h->name != '*' && !traefik_host_fits(pattern, h->name)))
+		if (is_idle || (*h->name != '*' && !traefik_host_fits(pattern, h->name)))
 			continue;
 		if (!all) {
 			all = arena_array(h->arena, h->n_claims + n, sizeof(*all));
@@ -384,13 +387,14 @@ void routing_resolve(struct arena *arena, struct routing_claim *claims, size_t n
 	for (size_t i = n_patterns, end = i; i < n; i = end) {
 		size_t n_name = strcspn(claims[i].route, "/");
 		struct host h = {arena, found, userdata, arena_strndup(arena, claims[i].route, n_name),
-			.claims = &claims[i], .for_all = for_all};
+			.claims = &claims[i]};
 		bool is_wanted = false;
 
+		h.for_all = for_all && !router_pool_has_host(policy, h.name) ? for_all : NULL;
 		for (; end < n && strncmp(claims[end].route, claims[i].route, n_name + 1) == 0; end++)
 			is_wanted |= !only_reserves(&claims[end]);
 		h.n_claims = end - i;
-		if (!is_wanted && is_for_all(&h))
+		if (!is_wanted && (!h.for_all || is_for_all(&h)))
 			continue;
 		add_patterns(&h, claims, n_counted);
 		resolve_host(&h);

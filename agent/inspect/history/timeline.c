@@ -282,6 +282,17 @@ static void track_problems(struct timeline *t, const struct problems *all, nsec_
 		track_problem(t, p, now);
 }
 
+/* An outage is not over because this node can no longer tell. */
+static void keep_site_down(struct timeline *t, const char *site)
+{
+	const char *key = TEXT(t, "site-down %s", site);
+	struct condition *c;
+
+	HASH_FIND_STR(t->of_others, key, c);
+	if (c)
+		c->seen = true;
+}
+
 /* A problem names only some of its sites. */
 static void track_sites(struct timeline *t, nsec_t now)
 {
@@ -291,11 +302,11 @@ static void track_sites(struct timeline *t, nsec_t now)
 	for (const struct site_standing *s = list; s && s < list + n && s->verdict > VERDICT_OK; s++) {
 		const struct problem_kind *kind =
 			problems_find_kind(s->verdict >= VERDICT_FAILING ? "site-down" : "site-degraded");
-		const struct condition *c =
-			s->verdict == VERDICT_UNSURE ? NULL : begin_problem(t, kind, s->site->name, now);
 
-		if (c)
-			merger_add(t->other_events, EVENT_PROBLEM, c->subject,
+		if (s->verdict == VERDICT_UNSURE)
+			keep_site_down(t, s->site->name);
+		else if (begin_problem(t, kind, s->site->name, now))
+			merger_add(t->other_events, EVENT_PROBLEM, s->site->name,
 				TEXT(t, "site is %s: %s", verdict_text(s->verdict), s->text), NULL);
 	}
 }

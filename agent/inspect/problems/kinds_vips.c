@@ -13,23 +13,19 @@ const struct vip_tally *problems_tally(const struct daemon *d, struct problems *
 }
 
 /* Adds one problem for all VIPs of `group`, with a text like "1 of 3 VIPs is down: a; 1 of 3 VIPs is failing: b".
- * An unsure VIP can be in either group, so the text also counts those of the `other` one. `n` is the number of all VIPs. */
-static void add_vips(
-	struct problems *to, const struct vip_group *group, const struct vip_group *other, size_t n)
+ * An unsure VIP can be in either group or in none, and the text counts all of these. */
+static void add_vips(struct problems *to, const struct vip_group *group, const struct vip_tally *t)
 {
+	const size_t n = t->n;
 	struct problem *p = problem_add_group(to, &group->all, "", "");
 
 	if (!p)
 		return;
 	p->text = "";
 	for (enum verdict v = VERDICT_DOWN; v > VERDICT_OK; v--) {
-		const struct problem *more = &other->by_verdict[v];
-		struct problem both = group->by_verdict[v], *some = &both;
+		const struct problem *some = v == VERDICT_UNSURE ? &t->unsure : &group->by_verdict[v];
 
-		for (size_t i = 0; both.n_all && i < more->n_objects; i++)
-			problem_note(to, &both, more->objects[i]);
-		both.n_all += both.n_all ? more->n_all - more->n_objects : 0;
-		if (some->n_all)
+		if (group->by_verdict[v].n_all)
 			p->text = arena_printf(to->arena, "%s%s%zu of %zu VIP%s %s %s: %s", p->text,
 				*p->text ? "; " : "", some->n_all, n, n == 1 ? "" : "s",
 				some->n_all == 1 ? "is" : "are", verdict_text(v),
@@ -45,14 +41,14 @@ static void find_down(const struct daemon *d, struct problems *to)
 	const struct vip_tally *t = problems_tally(d, to);
 
 	if (!d->forwarding.paused)
-		add_vips(to, &t->down, &t->degraded, t->n);
+		add_vips(to, &t->down, t);
 }
 
 static void find_degraded(const struct daemon *d, struct problems *to)
 {
 	const struct vip_tally *t = problems_tally(d, to);
 
-	add_vips(to, &t->degraded, &t->down, t->n);
+	add_vips(to, &t->degraded, t);
 }
 
 static void find_disputed(const struct daemon *d, struct problems *to)

@@ -79,6 +79,7 @@ struct vip_group {
 struct vip_tally {
 	size_t n;
 	struct vip_group down, degraded;
+	struct problem unsure;
 	/* Each of these five collects the VIPs with one kind of trouble: a stuck accept queue, unanswered requests,
 	 * colliding connections, backends that disagree about an option, and a backend that keeps crashing. */
 	struct problem stuck, unanswered, colliding, disputed, crashing;
