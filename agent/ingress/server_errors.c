@@ -88,8 +88,8 @@ static bool has_answers(const struct answer_window *w)
 
 /* Returns those of the pool's servers that are wanted, in this order. Caller frees. */
 static struct listed *find(const struct statistics *statistics, const char *pool,
-	bool (*is_wanted)(const struct answer_window *w), int (*compare)(const void *, const void *),
-	size_t *ret_n)
+	bool (*is_wanted)(const struct answer_window *w),
+	int (*compare)(const void *, const void *), size_t *ret_n)
 {
 	size_t n_backends, n = 0;
 	const struct backend_statistics *backends = statistics_get(statistics, &n_backends);
@@ -97,8 +97,10 @@ static struct listed *find(const struct statistics *statistics, const char *pool
 
 	for (size_t i = 0; i < n_backends; i++)
 		for (size_t k = 0; k < backends[i].n_listed; k++)
-			if (is_wanted(&backends[i].listed[k].answers) && str_equal(backends[i].pool, pool))
-				*ARRAY_ADD(found, n) = (struct listed){&backends[i], &backends[i].listed[k]};
+			if (is_wanted(&backends[i].listed[k].answers) &&
+				str_equal(backends[i].pool, pool))
+				*ARRAY_ADD(found, n) =
+					(struct listed){&backends[i], &backends[i].listed[k]};
 	if (n)
 		qsort(found, n, sizeof(*found), compare);
 	*ret_n = n;

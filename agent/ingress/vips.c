@@ -114,7 +114,8 @@ static void add_hosts(struct strset *to, const char *wish)
 		return;
 	if (wish_read(&w, wish))
 		for (size_t k = 0; k < w.n_routes; k++)
-			(void)strset_add(to, wish_key(w.routes[k]), strcspn(wish_key(w.routes[k]), ":/"));
+			(void)strset_add(
+				to, wish_key(w.routes[k]), strcspn(wish_key(w.routes[k]), ":/"));
 	wish_done(&w);
 }
 
@@ -176,8 +177,11 @@ static void take_files(struct gathering *g, const struct vip *v)
 		if (!o || !o->host || has_host(&g->to->of_files, o->host))
 			continue;
 		(void)strset_number(&g->to->of_files, o->host);
-		add_route(g->to, (struct wish_route){arena_printf(g->to->arena, "%s/", o->host)}, v);
-		add_route(g->to, (struct wish_route){arena_printf(g->to->arena, "%s" WISH_UPGRADE, o->host)}, v);
+		add_route(
+			g->to, (struct wish_route){arena_printf(g->to->arena, "%s/", o->host)}, v);
+		add_route(g->to,
+			(struct wish_route){arena_printf(g->to->arena, "%s" WISH_UPGRADE, o->host)},
+			v);
 	}
 }
 
@@ -193,8 +197,8 @@ static void take_tags(struct gathering *g, const struct vip *v, unsigned int kin
 		if (routes && strcmp(routes, last) != 0 &&
 			kinds & (traefik ? VIPS_OF_TRAEFIK : VIPS_OF_HOST)) {
 			last = routes;
-			claim(g, strchrnul(routes, ' '), v->backends[k].framework_id, v->backends[k].task,
-				v, !traefik);
+			claim(g, strchrnul(routes, ' '), v->backends[k].framework_id,
+				v->backends[k].task, v, !traefik);
 		}
 	}
 }
@@ -219,7 +223,8 @@ static void reserve_others(struct gathering *g, const struct host_route *vips, s
 	for (size_t i = 0; i < g->table->n_rejections; i++) {
 		const struct rejection *r = &g->table->rejections[i];
 
-		for (const char *at = r->value; r->reason == REJECT_ROUTER && strchr(at, '/'); at = strchrnul(at, ' ')) {
+		for (const char *at = r->value; r->reason == REJECT_ROUTER && strchr(at, '/');
+			at = strchrnul(at, ' ')) {
 			at += *at == ' ';
 			reserve(g, at, "");
 		}
@@ -230,8 +235,9 @@ static void reserve_others(struct gathering *g, const struct host_route *vips, s
 
 			if (o->host)
 				reserve(g, o->host, "");
-			for (const char *at = o->routes; o->routes && !str_starts_with(o->routes, TRAEFIK_GROUP) &&
-							 (at = options_next_route(at));)
+			for (const char *at = o->routes;
+				o->routes && !str_starts_with(o->routes, TRAEFIK_GROUP) &&
+				(at = options_next_route(at));)
 				reserve(g, at, r->vip->backends[k].framework_id);
 		}
 }
@@ -257,6 +263,14 @@ static int compare_routes(const void *pa, const void *pb)
 	const struct host_route *a = pa, *b = pb;
 
 	return a->vip != b->vip ? compare_vips(a->vip, b->vip) : strcmp(a->route, b->route);
+}
+
+static bool has_weight(const struct vip *v)
+{
+	for (size_t k = 0; k < v->n_backends; k++)
+		if (v->backends[k].weight)
+			return true;
+	return false;
 }
 
 static bool has_routes(const struct vip *v)
@@ -321,15 +335,19 @@ struct host_routes vips_routes(
 	qsort(vips, n, sizeof(*vips), compare_routes);
 	for (size_t i = 0; i < n && kinds & VIPS_OF_HOST; i++)
 		take_files(&g, vips[i].vip);
-	for (size_t i = 0; i < n; i++)
-		take_tags(&g, vips[i].vip, kinds);
+	/* Two releases with other labels have two VIPs. Of equal routers the first wins, and that should be one that works. */
+	for (int pass = 0; pass < 2; pass++)
+		for (size_t i = 0; i < n; i++)
+			if (has_weight(vips[i].vip) == (pass == 0))
+				take_tags(&g, vips[i].vip, kinds);
 	for (size_t i = 0; i < table->n_idle && kinds & VIPS_OF_TRAEFIK; i++)
-		claim(&g, table->idle[i].text, table->idle[i].framework_id, table->idle[i].task, NULL,
-			false);
+		claim(&g, table->idle[i].text, table->idle[i].framework_id, table->idle[i].task,
+			NULL, false);
 	if (has_router_for_all(&g))
 		reserve_others(&g, vips, n);
 	for (size_t i = 0; i < table->n_idle; i++)
-		if (has_router(&r, table->idle[i].framework_id, table->idle[i].task, table->idle[i].text, false))
+		if (has_router(&r, table->idle[i].framework_id, table->idle[i].task,
+			    table->idle[i].text, false))
 			(void)strset_number(&r.guarded, table->idle[i].task);
 	for (size_t i = 0; i < g.n; i++)
 		if (g.claims[i].target && g.claims[i].router &&

@@ -160,7 +160,8 @@ static bool name_of(const struct rejection *r, char name[static NAMES_MAX + 1])
 
 	return task_id_is_service(r->task) && strcmp(r->key, REJECT_KEY_TAG) == 0 &&
 	       vip_label_parse(r->value, &label, &error) == 0 && !label.address.family &&
-	       vip_label_name(r->value, label.n_name, r->framework, name, NAMES_MAX + 1, &error) == 0;
+	       vip_label_name(r->value, label.n_name, r->framework, name, NAMES_MAX + 1, &error) ==
+		       0;
 }
 
 static void add_rejected(struct missed *m, const struct vip_table *table)

@@ -73,6 +73,7 @@ struct idle_routers {
 	const char *task, *framework_id;
 	const char *text; /* as router_format() writes them */
 	const char *middlewares; /* that the service defines (traefik/definitions.h); NULL: none */
+	const char *crashed;     /* its option `routes` if it has crashed; else NULL */
 };
 
 struct owners_basis;

@@ -45,7 +45,7 @@ static void keep(struct reject_list *l, const struct rejection *r, const char *d
 			keep_text(l, r->key), keep_text(l, r->value), keep_text(l, detail),
 			r->fix ? keep_text(l, r->fix) : NULL, r->closes, r->waits,
 			r->taken ? arena_strdup(l->arena, r->taken) : NULL, r->lacking,
-			r->routes ? arena_strdup(l->arena, r->routes) : NULL};
+			r->routes ? arena_strdup(l->arena, r->routes) : NULL, r->is_of_router};
 }
 
 void reject_add(struct reject_list *l, const struct rejection *what, const char *format, ...)

@@ -48,6 +48,7 @@ struct rejection {
 	unsigned int lacking;
 	/* The label vipd.host has no effect because of this: "GROUP a.com/ b.com/". Otherwise it is NULL. */
 	const char *routes;
+	bool is_of_router; /* Only a pool for Traefik's labels misses the service. */
 };
 
 /* At most this many rejections are kept with their texts; all are counted. */

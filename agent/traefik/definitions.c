@@ -17,7 +17,7 @@
 struct definition {
 	const char *task, *service;
 	json_object *labels;
-	bool is_disputed; /* Another service defines the name in another way. */
+	bool is_disputed;              /* Another service defines the name in another way. */
 	const struct middleware *read; /* NULL until it is needed. */
 };
 
@@ -52,7 +52,8 @@ struct definitions *definitions_free(struct definitions *d)
 	return nullptr;
 }
 
-static const char *key_of(struct definitions *d, const char *owner, const char *task, const char *name)
+static const char *key_of(
+	struct definitions *d, const char *owner, const char *task, const char *name)
 {
 	return arena_printf(d->arena, "%s %s %s", owner, task, name);
 }
@@ -72,7 +73,8 @@ static bool may_restrict(json_object *labels)
 	const struct lh_entry *first = json_object_is_type(labels, json_type_object)
 					       ? lh_table_head(json_object_get_object(labels))
 					       : nullptr;
-	enum middleware_kind kind = first ? middleware_kind_of(lh_entry_k(first)) : MIDDLEWARE_UNKNOWN;
+	enum middleware_kind kind =
+		first ? middleware_kind_of(lh_entry_k(first)) : MIDDLEWARE_UNKNOWN;
 
 	return !kind || kind == MIDDLEWARE_CHAIN || *text_at(labels, "headers.allowedhosts");
 }
@@ -95,8 +97,10 @@ void definitions_add(struct definitions *d, const char *owner, const char *task,
 		(void)put(d, key_of(d, owner, task, name), own);
 		first = put(d, key_of(d, owner, "", name), own);
 		/* The releases of one service may differ, unless one of them may keep clients out. */
-		first->is_disputed |= (strcmp(first->service, own.service) != 0 || may_restrict(labels) || may_restrict(first->labels)) &&
-				      !json_object_equal(first->labels, labels);
+		first->is_disputed |=
+			(strcmp(first->service, own.service) != 0 || may_restrict(labels) ||
+				may_restrict(first->labels)) &&
+			!json_object_equal(first->labels, labels);
 	}
 }
 
@@ -128,7 +132,8 @@ static struct router_flaw find_flaw(const struct use *u, struct definition *def,
 	if (def->is_disputed)
 		return (struct router_flaw){ROUTER_DISPUTED, prefix, ""};
 	if (get_text(def->labels, DEFINITION_SPOILT, nullptr))
-		return (struct router_flaw){ROUTER_UNKNOWN, text_at(def->labels, DEFINITION_SPOILT), ""};
+		return (struct router_flaw){
+			ROUTER_UNKNOWN, text_at(def->labels, DEFINITION_SPOILT), ""};
 	if (get_text(def->labels, DEFINITION_TOO_LARGE, nullptr))
 		return (struct router_flaw){
 			ROUTER_TOO_LARGE, prefix, text_at(def->labels, DEFINITION_TOO_LARGE)};
@@ -154,7 +159,9 @@ static struct router_flaw find_flaw(const struct use *u, struct definition *def,
 static void use(struct use *u, const char *task, const char *name)
 {
 	/* Without its line, the task may have a definition of its own that is not known here. */
-	struct definition *def = find(u, task, name) ?: find(u, task, "") ? find(u, "", name) : nullptr;
+	struct definition *def = find(u, task, name)
+					 ?: find(u, task, "") ? find(u, "", name)
+							      : nullptr;
 	const struct middleware *m;
 
 	if (strcmp(name, ROUTER_NO_SERVICE) == 0) {
@@ -168,7 +175,8 @@ static void use(struct use *u, const char *task, const char *name)
 	if (++u->n > USED_MAX)
 		u->flaw = (struct router_flaw){ROUTER_TOO_LARGE, "", "64 middlewares"};
 	else
-		u->flaw = def ? find_flaw(u, def, name) : (struct router_flaw){ROUTER_UNDEFINED, "", name};
+		u->flaw = def ? find_flaw(u, def, name)
+			      : (struct router_flaw){ROUTER_UNDEFINED, "", name};
 	if (u->flaw.fault)
 		return;
 	m = def->read;
@@ -191,7 +199,8 @@ static void use_all(struct use *u, const char *task, struct router *r)
 
 	while (rest)
 		use(u, task, strsep(&rest, ","));
-	text = json_object_to_json_string_ext(steps, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE);
+	text = json_object_to_json_string_ext(
+		steps, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE);
 	if (!u->flaw.fault && strlen(text) > STEPS_BYTES_MAX)
 		u->flaw = (struct router_flaw){ROUTER_TOO_LARGE, "", "4,000 bytes of middlewares"};
 	r->flaw = u->flaw;

@@ -79,7 +79,8 @@ static charset fold(const struct parser *p, charset s)
 /* Reads a character, or an escape such as \d. *ret is the character, or 0 for a set of several. */
 static charset read_character(struct parser *p, int *ret)
 {
-	static const char *const classes[] = {['d'] = "0123456789", ['s'] = " \t\n\f\r", ['w'] = WORD};
+	static const char *const classes[] = {
+		['d'] = "0123456789", ['s'] = " \t\n\f\r", ['w'] = WORD};
 	bool escaped = skip(p, "\\");
 	int c = (unsigned char)*p->at;
 
@@ -250,7 +251,9 @@ static void read_part(struct parser *p)
 	} else if (skip(p, "(")) {
 		read_group(p);
 	} else {
-		s = skip(p, ".") ? ANY : skip(p, "[") ? read_class(p) : fold(p, read_character(p, &c));
+		s = skip(p, ".")   ? ANY
+		    : skip(p, "[") ? read_class(p)
+				   : fold(p, read_character(p, &c));
 		if (c && s == BIT(c))
 			put_character(p->out, c);
 		else
@@ -315,7 +318,8 @@ static void put_group(FILE *out, const struct expression *e, const char *name, s
 {
 	for (size_t i = 0; i <= e->n_groups; i++)
 		if ((n == 1 && *name == (char)('0' + i)) ||
-			(e->names[i] && strlen(e->names[i]) == n && memcmp(e->names[i], name, n) == 0))
+			(e->names[i] && strlen(e->names[i]) == n &&
+				memcmp(e->names[i], name, n) == 0))
 			fprintf(out, "\\%zu", i);
 }
 

@@ -20,7 +20,8 @@ struct expression {
 	const char *flaw; /* What a refused one has, such as "a repeated group". */
 	bool is_quadratic;
 	size_t n_groups;
-	const char *names[EXPRESSION_GROUPS_MAX + 1]; /* By the group's number; NULL if it has none. */
+	const char
+		*names[EXPRESSION_GROUPS_MAX + 1]; /* By the group's number; NULL if it has none. */
 };
 
 /* Reads an expression in the syntax of Go. */

@@ -123,7 +123,8 @@ int middleware_truth(const char *value)
 	return -1;
 }
 
-static void refuse(const struct reading *g, enum router_fault fault, const char *key, const char *about)
+static void refuse(
+	const struct reading *g, enum router_fault fault, const char *key, const char *about)
 {
 	if (!g->to->flaw.fault)
 		g->to->flaw = (struct router_flaw){fault, key, about};
@@ -264,7 +265,8 @@ static void read_protections(const struct reading *g)
 	if (seconds && is_live)
 		add_header(to, "strict-transport-security",
 			arena_printf(g->arena, "max-age=%lld%s%s", seconds,
-				is_on(g, "headers.stsincludesubdomains") ? "; includeSubDomains" : "",
+				is_on(g, "headers.stsincludesubdomains") ? "; includeSubDomains"
+									 : "",
 				is_on(g, "headers.stspreload") ? "; preload" : ""),
 			!is_on(g, "headers.forcestsheader"));
 	if (is_live)
@@ -324,8 +326,8 @@ static void read_origins(const struct reading *g)
 		list_of(g, "headers.accesscontrolallowheaders"), false);
 	add_header(&m->preflight, "access-control-allow-methods",
 		list_of(g, "headers.accesscontrolallowmethods"), false);
-	add_header(&m->preflight, "access-control-max-age", text_of(g, "headers.accesscontrolmaxage"),
-		false);
+	add_header(&m->preflight, "access-control-max-age",
+		text_of(g, "headers.accesscontrolmaxage"), false);
 	m->answers_preflights =
 		m->preflight.n || m->words.n || m->origin_pcre || *exposed || m->varies_by_origin;
 }

@@ -44,7 +44,7 @@ struct middleware {
 	/* MIDDLEWARE_HEADERS sets these on requests, on answers, and on its own answers to a browser's preflight. */
 	struct middleware_headers request, answer, preflight;
 	bool answers_preflights, varies_by_origin;
-	bool believes_proto; /* For `needs_tls`, the request's X-Forwarded-Proto counts, too. */
+	bool believes_proto;     /* For `needs_tls`, the request's X-Forwarded-Proto counts, too. */
 	const char *origin_pcre; /* It matches further origins beside `words`, or is NULL. */
 	/* The origins that are allowed, the links of a chain, or the prefixes to strip or add. */
 	struct middleware_words words;

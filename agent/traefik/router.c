@@ -80,8 +80,9 @@ static const struct {
 		"give the pool a frontend with the protocol HTTPS, or trustedProxies"},
 	[ROUTER_UNDEFINED] = {"undefined",
 		"names %s, which may restrict access; no running service defines it by labels",
-		"define it by labels, and name it without @file. Or, if it has no password or list "
-		"of networks, " IGNORE},
+		"start the service that defines it, or define it by this one's labels, without "
+		"@file. If the pages are "
+		"safe without it, " IGNORE},
 	[ROUTER_DISPUTED] = {"disputed", "is defined by several services in different ways",
 		"give these middlewares different names"},
 	[ROUTER_EXPRESSION] = {"expression", "has %s",
@@ -173,7 +174,8 @@ static unsigned int schemes_of(const struct router *r, const struct router_polic
 			schemes |= policy->is_behind_tls && !router_only_redirects(r) ? BOTH
 										      : ROUTER_HTTP;
 		else if (has_name("websecure,https", name, n) ||
-			 (!policy->waits && has_name("web-secure,web-secured,web_secure,web-tls", name, n)))
+			 (!policy->waits &&
+				 has_name("web-secure,web-secured,web_secure,web-tls", name, n)))
 			schemes |= ROUTER_HTTPS;
 	return schemes;
 }
@@ -249,7 +251,8 @@ void router_settle(struct arena *arena, struct router *r, const struct router_po
 	bool is_open;
 
 	/* Traefik ignores the old router. */
-	if (r->fault == ROUTER_OUTDATED && strcmp(r->name, ROUTER_OF_VERSION_1) == 0 && !policy->waits)
+	if (r->fault == ROUTER_OUTDATED && strcmp(r->name, ROUTER_OF_VERSION_1) == 0 &&
+		!policy->waits)
 		*r = ROUTER_NAMED(r->name);
 	if (!r->is_recent)
 		return;
@@ -305,8 +308,8 @@ static struct router_flaw find_flaw(struct arena *arena, const struct router *r,
 		const char *name = find_middleware(r, policy);
 
 		f = r->flaw.fault ? r->flaw
-				  : (struct router_flaw){
-					    fault, "", arena_strndup(arena, name, strcspn(name, ","))};
+				  : (struct router_flaw){fault, "",
+					    arena_strndup(arena, name, strcspn(name, ","))};
 		key = "middlewares";
 	} else if (fault >= ROUTER_ENTRY_POINT) {
 		f = (struct router_flaw){fault, "", r->entry_points};
@@ -328,8 +331,9 @@ static const char *fix_of(struct arena *arena, struct router_flaw f, const char 
 				"or use docker run -p %s::%s",
 				address, f.about, address, f.about));
 	if (f.fault == ROUTER_PORT_ADDRESS && address && !strchr(address, ':'))
-		return printable(arena, arena_printf(arena, "in `ports` or -p, write %s in place of %s",
-						address, f.about));
+		return printable(
+			arena, arena_printf(arena, "in `ports` or -p, write %s in place of %s",
+				       address, f.about));
 	return faults[f.fault].fix;
 }
 

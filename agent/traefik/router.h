@@ -100,7 +100,8 @@ struct router {
 };
 
 #define ROUTER_NAMED(text) \
-	((struct router){.name = (text), .entry_points = "", .middlewares = "", .label = "", .about = ""})
+	((struct router){  \
+		.name = (text), .entry_points = "", .middlewares = "", .label = "", .about = ""})
 
 /* Returns whether every pool with HTTPS publishes the router, without knowing any middleware. */
 bool router_is_public(const struct router *r);

@@ -229,7 +229,8 @@ static struct entry take_apart(struct arena *arena, const struct task_label *lab
  * version may be the one that runs. */
 static bool is_read(const struct reading *g, const struct entry *e)
 {
-	static const char *const beginnings[] = {"http", "tcp", "udp", "tls.stores.default", "enable"};
+	static const char *const beginnings[] = {
+		"http", "tcp", "udp", "tls.stores.default", "enable"};
 	const char *rest = e->label->key + strlen(PREFIX);
 
 	for (size_t i = 0; i < ARRAY_SIZE(beginnings); i++)
@@ -365,8 +366,6 @@ static void take_middleware(const struct reading *g, struct traefik_router *t, c
 		r->redirects = true;
 	else if (kind != MIDDLEWARE_IDLE)
 		r->middlewares = add_name(g, r->middlewares, name);
-	if (kind == MIDDLEWARE_UNKNOWN || kind == MIDDLEWARE_CHAIN)
-		t->guards = add_name(g, t->guards, name);
 }
 
 /* Returns the name of the Traefik service that the labels define, or NULL if they define none. If they define
@@ -496,7 +495,6 @@ static struct traefik_rule read_router(
 	const char *name;
 
 	*r = ROUTER_NAMED(first->section == FRONTEND ? ROUTER_OF_VERSION_1 : first->name);
-	t->guards = "";
 	if (first->section == NOT_HTTP) {
 		traefik_refuse(r, ROUTER_NOT_HTTP, first->label->key, "");
 		return (struct traefik_rule){0};
@@ -523,7 +521,8 @@ static struct traefik_rule read_router(
 
 static bool spoils_all(const struct entry *e)
 {
-	return e->fault && (e->fault == ROUTER_UNKNOWN || e->section == TOP || e->section == FRONTEND);
+	return e->fault &&
+	       (e->fault == ROUTER_UNKNOWN || e->section == TOP || e->section == FRONTEND);
 }
 
 /* Refuses the router for faults outside its own labels: a mix of Traefik 1 with later versions, an unknown or faulty
@@ -561,8 +560,8 @@ static bool add_routes(struct arena *arena, struct router *r, const char *host,
 {
 	return add_route(arena, r, host, t->path, left) &&
 	       (!t->is_exact || r->fault ||
-		       add_route(arena, r, host, arena_printf(arena, "%s%s", t->path, ROUTER_PATH_END),
-			       left));
+		       add_route(arena, r, host,
+			       arena_printf(arena, "%s%s", t->path, ROUTER_PATH_END), left));
 }
 
 /* Sets the router's routes from its rule. A host pattern also gets a route for each matching name in `hosts`, which has
@@ -577,7 +576,8 @@ static bool set_routes(struct arena *arena, struct router *r, const struct traef
 	r->routes = arena_array(arena, TRAEFIK_ROUTES_MAX, sizeof(*r->routes));
 	for (const struct traefik_route *t = rule->routes; t && t < rule->routes + rule->n && fits;
 		t++) {
-		if (*t->host != '*' || !rule->is_vague || (serves_all && (r->fault != ROUTER_CONDITION || *r->middlewares)))
+		if (*t->host != '*' || !rule->is_vague ||
+			(serves_all && (r->fault != ROUTER_CONDITION || *r->middlewares)))
 			fits = add_routes(arena, r, t->host, t, left);
 		for (size_t k = 0; *t->host == '*' && k < hosts->n && fits; k++)
 			if (*hosts->strings[k] != '*' &&
@@ -624,7 +624,8 @@ static struct traefik_routers read_routers(const struct reading *g)
 		rules[all.n] = read_router(g, &all.list[all.n], e);
 		for (size_t k = 0; k < rules[all.n].n; k++)
 			(void)strset_number(&hosts, rules[all.n].routes[k].host);
-		serves_all |= rules[all.n].lacks_host && !all.list[all.n].router.fault && !rules[all.n].inexact;
+		serves_all |= rules[all.n].lacks_host && !all.list[all.n].router.fault &&
+			      !rules[all.n].inexact;
 		all.n++;
 	}
 	for (size_t i = 0; i < all.n; i++) {
@@ -632,7 +633,8 @@ static struct traefik_routers read_routers(const struct reading *g)
 		if (rules[i].is_conditional)
 			traefik_refuse(
 				&all.list[i].router, ROUTER_CONDITION, NULL, rules[i].inexact);
-		fits &= set_routes(g->arena, &all.list[i].router, &rules[i], &hosts, serves_all, &left);
+		fits &= set_routes(
+			g->arena, &all.list[i].router, &rules[i], &hosts, serves_all, &left);
 	}
 	if (!fits)
 		refuse_all(&all, NULL, "100 hosts and paths, and 4,000 bytes for all routers");
@@ -688,7 +690,8 @@ static json_object *read_definitions(const struct reading *g)
 		if (!json_object_object_get(all, name))
 			json_object_object_add(all, name, json_object_new_object());
 		if (e->fault || !is_defined(g, MIDDLEWARE, e->name))
-			put_text(g, json_object_object_get(all, name), DEFINITION_SPOILT, e->label->key);
+			put_text(g, json_object_object_get(all, name), DEFINITION_SPOILT,
+				e->label->key);
 		else
 			add_to_definition(g, json_object_object_get(all, name), e);
 	}
@@ -722,8 +725,10 @@ static const char *write_definitions(const struct reading *g, bool has_more_labe
 		spoiler = !spoiler && spoils_all(e) && is_read(g, e) ? e : spoiler;
 	if (spoiler)
 		spoil_definitions(g, DEFINITION_SPOILT, spoiler->label->key);
-	if (has_more_labels || strlen(json_object_to_json_string_ext(line, flags)) > DEFINITIONS_BYTES_MAX)
-		spoil_definitions(g, DEFINITION_TOO_LARGE, "500 labels, and 8,000 bytes of middlewares");
+	if (has_more_labels ||
+		strlen(json_object_to_json_string_ext(line, flags)) > DEFINITIONS_BYTES_MAX)
+		spoil_definitions(
+			g, DEFINITION_TOO_LARGE, "500 labels, and 8,000 bytes of middlewares");
 	return arena_strdup(g->arena, json_object_to_json_string_ext(line, flags));
 }
 
@@ -754,7 +759,8 @@ struct traefik_routers traefik_read(struct arena *arena, const struct traefik_in
 		if (!e->fault &&
 			strcmp(value_of(e), value_of(find(&g, e->section, e->name, e->key))) != 0)
 			e->fault = ROUTER_TWICE;
-		if (e->section == TOP && strcmp(e->key, "enable") == 0 && middleware_truth(value_of(e)) < 0)
+		if (e->section == TOP && strcmp(e->key, "enable") == 0 &&
+			middleware_truth(value_of(e)) < 0)
 			e->fault = ROUTER_VALUE;
 	}
 	g.definitions = read_definitions(&g);

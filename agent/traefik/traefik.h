@@ -30,14 +30,13 @@ struct traefik_router {
 	/* `port`, if it is set, comes from a label of Traefik 1, which Traefik does not use for this router. */
 	bool is_port_outdated;
 	bool has_priority;
-	/* Those of the router's middlewares that may keep visitors out, as far as these labels show. */
-	const char *guards;
 };
 
 struct traefik_routers {
 	size_t n;
 	struct traefik_router *list;
-	const char *middlewares; /* The line with those that the labels define (definitions.h), or NULL. */
+	const char *
+		middlewares; /* The line with those that the labels define (definitions.h), or NULL. */
 };
 
 /* Returns the routers and middlewares that the labels define, or none with traefik.enable=false. The result is in the arena, or points

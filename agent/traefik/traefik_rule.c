@@ -106,10 +106,10 @@ static struct set both(struct parser *p, struct set a, struct set b)
 		const struct traefik_route *narrower = covers(y, x) ? x : covers(x, y) ? y : NULL;
 
 		if (both_hosts(x->host, y->host) && narrower)
-			s.routes[s.n++] = (struct traefik_route){both_hosts(x->host, y->host),
-				narrower->path, narrower->is_exact,
-				x->has_condition || y->has_condition,
-				x->asks_address || y->asks_address};
+			s.routes[s.n++] =
+				(struct traefik_route){both_hosts(x->host, y->host), narrower->path,
+					narrower->is_exact, x->has_condition || y->has_condition,
+					x->asks_address || y->asks_address};
 	}
 	return s;
 }
@@ -345,8 +345,8 @@ static struct traefik_rule finish(struct parser *p, struct set s)
 	for (size_t i = 0; i < s.n; i++)
 		n_conditions += s.routes[i].has_condition &&
 				(!s.routes[i].asks_address || strcmp(s.routes[i].path, "/") == 0);
-	return (struct traefik_rule){s.n, s.routes, p->inexact, p->vague, s.n && n_conditions == s.n,
-		lacks_host, !p->inexact && (p->recent || lacks_host)};
+	return (struct traefik_rule){s.n, s.routes, p->inexact, p->vague,
+		s.n && n_conditions == s.n, lacks_host, !p->inexact && (p->recent || lacks_host)};
 }
 
 struct traefik_rule traefik_rule_read(struct arena *arena, const char *text)

@@ -26,8 +26,8 @@ class Containers:
         return {"docker": self.socket}
 
     def run(self, containers, at="0.0.0.0"):
-        """Replaces all. `containers` is {name: labels}. Each gets the next port, which "PORT" in a label stands for. It is
-        published at this address, or with None not at all."""
+        """Replaces all. `containers` is {name: labels}. Each gets the next port, which "PORT" in a label stands for.
+        It is published at this address, or with None not at all."""
         answers = {"/_ping": "OK", "/containers/json": [], "/events": []}
         for port, (name, labels) in enumerate(containers.items(), FIRST_PORT):
             labels = {key: value.replace("PORT", str(port)) for key, value in labels.items()}

@@ -80,8 +80,8 @@ def host(own_cluster):
 
 def test_a_site_whose_container_has_no_published_port_is_down(host):
     host.start().docker.run({"shop": router("shop")}, at=None)
-    wait_until(lambda: "shop" in text_on(host.node, "why", "http://shop.test/") and host.node.status()["summary"] == "OK",
-               "without a pool, the labels are those of a real Traefik")
+    wait_until(lambda: "router shop" in text_on(host.node, "status"), "vipd has read the labels")
+    assert host.node.status()["verdict"] == "ok", "without a pool, they are those of a real Traefik"
     host.put_pool()
     host.wait_down("shop.test", f'ports: ["{host.node.address}::{FIRST_PORT}"]')
     assert text_on(host.node, "status").startswith("PROBLEM: 1 site is down: shop.test")
@@ -94,9 +94,13 @@ def test_a_site_whose_container_has_no_published_port_is_down(host):
 
 
 def test_a_wrong_label_and_an_offer_that_displaces_containers_are_warnings(host):
-    host.start().docker.run({"db": {"vipd.vip": "db:80", "vipd.primary": "yes"}, "web": {"vipd.vip": "web:8080"}})
+    (host.node.dir / "offers").mkdir(exist_ok=True)
+    (host.node.dir / "offers/file.conf").write_text("[file]\nvip = file:80\nport = 9\nhost = ui.test\n")
+    host.start().docker.run({"db": {"vipd.vip": "db:80", "vipd.primary": "yes"}, "web": {"vipd.vip": "web:8080"},
+                             "ui": router("ui")})
     [problem] = [p for p in wait_shown(host.node, {"label-wrong"}) if p["id"] == "label-wrong"]
-    assert "vipd.primary" in problem["text"] and problem["severity"] == "warning"
+    assert "vipd.primary" in problem["text"] and problem["text"].count("(") == problem["text"].count(")")
+    assert "name-taken" not in ids(listed(host.node)), "no pool would serve the router"
     assert "they get no clients while this offer lasts" in host.offer("offer", "web:8080", f"--port={FIRST_PORT}")
     wait_shown(host.node, {"name-taken"})
     host.offer("withdraw", "web:8080")
@@ -133,6 +137,7 @@ def test_the_upgrade_publishes_nothing_until_the_pool_is_updated(host):
     host.start()
     wait_until(lambda: all(f"router {name} " in text_on(host.node, "status") for name in waiting), "status lists them")
     assert host.get("shop.test") and not any(host.get(f"{name}.test") for name in waiting)
+    assert host.vipctl("pool", "diff", str(host.node.dir / "pool.json")) == "", "a script would update it"
     said = host.put_pool("update")
     assert all(f"routers.{name}" in said for name in waiting) and "shop" not in said, said
     for name in waiting:
@@ -156,7 +161,8 @@ def test_a_dismissal_outlasts_a_short_return_and_a_wrong_labels_name_is_missed(h
     node, seconds = host.node, iter(range(30, 9999, 30))
     host.start(before=with_clocks(node)).docker.run({"db": {"vipd.vip": "db:80", "vipd.primary": "yes"}})
     night()
-    assert set(missed(node)) == {"job.vip.internal", "db.vip.internal"} and "is left out" in missed(node)["db.vip.internal"]
+    assert set(missed(node)) == {"job.vip.internal", "db.vip.internal"}
+    assert "is left out" in missed(node)["db.vip.internal"]
     host.vipctl("forget", "job")
     ask_for_minutes()
     night()

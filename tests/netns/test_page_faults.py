@@ -51,10 +51,13 @@ def test_a_sites_row_names_the_server_with_errors_and_the_slow_one(own_cluster, 
         b.wait("!!document.querySelector('#sites tbody tr')")
         wait_until(shows_both, "the row has the errors and the times", 90, 0.1)
         b.wait(f"{EVENTS}.some(row => row.includes('{SHOP} site is degraded') && row.includes(':8081'))")
-        assert re.search(r"recent answer times, .*?: \S+:8082 [1-9]\d\d ms", sites.vipctl("why", f"https://{SHOP}/", status=None))
-        assert re.search(r'vipd_pool_server_answer_seconds\{.*:8082"\} 0\.[1-9]', ask_vipd(sites.public.socket, "/metrics")[1].decode())
-        assert re.findall(r":(808\d)", text_of(b, "tr.detail table")) == ["8080", "8081", "8082"], "a phone shows the ports"
-        assert b.run("[...document.querySelectorAll('html, #pools')].every(e => e.clientWidth && e.scrollWidth <= e.clientWidth)")
+        why = sites.vipctl("why", f"https://{SHOP}/", status=None)
+        assert re.search(r"recent answer times, .*?: \S+:8082 [1-9]\d\d ms", why)
+        metrics = ask_vipd(sites.public.socket, "/metrics")[1].decode()
+        assert re.search(r'vipd_pool_server_answer_seconds\{.*:8082"\} 0\.[1-9]', metrics)
+        assert re.findall(r":(808\d)", text_of(b, "tr.detail table")) == ["8080", "8081", "8082"]
+        assert b.run("[...document.querySelectorAll('html, #pools')]"
+                     ".every(e => e.clientWidth && e.scrollWidth <= e.clientWidth)")
     for server in servers:
         server.shutdown()
 

@@ -104,6 +104,6 @@ def test_an_outage_keeps_its_length_over_a_restart(overlay, ends_meanwhile):
     lasted = overlay.open_ports(server) - began
     if ends_meanwhile:
         services.start(watcher)
-    end = wait_until(lambda: re.search(r"ok again, (.*?)(\d+) s", text_on(watcher, "events", "redis")), "it is over", 30)
+    end = wait_until(lambda: re.search(r"ok again, (.*?)(\d+) s", text_on(watcher, "events", "redis")), "it ends", 30)
     assert int(end[2]) >= lasted - 5 and ("while vipd was away" in end[1]) == ends_meanwhile
     assert "vipd stops" in text_on(watcher, "events") and text_on(watcher, "events", "redis").count("down: ") == 1

@@ -20,9 +20,9 @@ def test_a_unit_crashes(tmp_path):
         shutil.copy(HELLOWORLD, host.path("/usr/local/bin/helloworld"))
         host.path("/etc/systemd/system/web.service").write_text(UNIT)
         host.run("dpkg -i /root/vipd_*.deb && vipctl init && systemctl start web", timeout=300)
-        address = wait_until(lambda: host.run("getent hosts web.vip.internal").stdout.split()[0], "it resolves", PATIENCE)
+        address = wait_until(lambda: host.run("getent hosts web.vip.internal").stdout, "it resolves", PATIENCE)
         client = host.node.spawn("client", ["sh", "-c", "for i in $(seq 3000); do curl -sm 2 $0; sleep 0.1; done",
-                                            f"{address}:8080"])
+                                            f"{address.split()[0]}:8080"])
         b.open("http://127.0.0.1:62080/?open=web.vip.internal:8080/tcp")
         b.wait(f"{ROW}?.startsWith('ok') && view.top.vips[0].connection_rate > 0", PATIENCE)
         assert "Connections from this node" in b.run("document.getElementById('tiles').innerText")

@@ -75,10 +75,11 @@ static void draw(char *text, const char *const *parts, size_t n_parts, uint64_t 
 /* For these parts, Go's syntax means the same as PCRE2's. */
 static void test_a_translation_matches_the_same_texts(void **state)
 {
-	static const char *const parts[] = {"a", "B", "/", ".", "\\.", "\\d", "\\W", "[^a]", "[a-c1]",
-		"[]/-]", "(", ")", "(?:", "|", "*", "+", "?", "{2}", "{1,}", "^", "$", "\\b", "'", ",",
-		" ", "#", "\\", "["};
-	static const char *const letters[] = {"a", "A", "b", "B", "/", ".", "1", "'", " ", "\xc3\xa4"};
+	static const char *const parts[] = {"a", "B", "/", ".", "\\.", "\\d", "\\W", "[^a]",
+		"[a-c1]", "[]/-]", "(", ")", "(?:", "|", "*", "+", "?", "{2}", "{1,}", "^", "$",
+		"\\b", "'", ",", " ", "#", "\\", "["};
+	static const char *const letters[] = {
+		"a", "A", "b", "B", "/", ".", "1", "'", " ", "\xc3\xa4"};
 	uint64_t random = test_seed(1);
 	struct arena *arena = arena_new();
 	size_t n_matches = 0, n_misses = 0;
@@ -97,7 +98,8 @@ static void test_a_translation_matches_the_same_texts(void **state)
 		original = translated ? pattern_new(text, &error) : nullptr;
 		for (int i = 0; original && i < 8; i++) {
 			draw(subject, letters, ARRAY_SIZE(letters), &random);
-			if (pattern_matches(original, subject) != pattern_matches(translated, subject))
+			if (pattern_matches(original, subject) !=
+				pattern_matches(translated, subject))
 				fail_msg("%s and %s differ for \"%s\"", text, e.pcre, subject);
 			++*(pattern_matches(original, subject) ? &n_matches : &n_misses);
 		}

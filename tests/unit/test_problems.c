@@ -28,7 +28,7 @@ static struct world {
 
 const struct problem_kind kinds_of_vips[1], kinds_of_sources[1], kinds_of_kernel[1],
 	kinds_of_pools[1], kinds_of_node[1], kinds_of_primaries[1], kinds_of_link[1],
-	kinds_of_shortages[1], kinds_of_sites[1], kinds_of_missed[1];
+	kinds_of_shortages[1], kinds_of_sites[1], kinds_of_missed[1], kinds_of_labels[1];
 
 const struct vip_tally *problems_tally(const struct daemon *d, struct problems *to)
 {

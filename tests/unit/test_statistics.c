@@ -84,6 +84,19 @@ static void test_recent_answers_outlast_a_reload_and_expire(void **state)
 	assert_int_equal(r.sum.n_5xx, 0);
 }
 
+static void test_a_server_fails_until_three_answers_are_good(void **state)
+{
+	struct answer_window r = {};
+
+	answer_window_add(&r, (struct answer_count){9, 9}, 0);
+	assert_false(r.fails);
+	answer_window_add(&r, (struct answer_count){10, 10}, 0);
+	answer_window_add(&r, (struct answer_count){12, 10}, 0);
+	assert_true(r.fails);
+	answer_window_add(&r, (struct answer_count){13, 10}, 0);
+	assert_false(r.fails);
+}
+
 static void test_other_lines(void **state)
 {
 	static const char *const lines[] = {"", "web.app,BACKEND,0,0",
@@ -137,6 +150,7 @@ int main(void)
 		cmocka_unit_test(test_runs_of_errors),
 		cmocka_unit_test(test_a_login_hides_no_errors),
 		cmocka_unit_test(test_recent_answers_outlast_a_reload_and_expire),
+		cmocka_unit_test(test_a_server_fails_until_three_answers_are_good),
 		cmocka_unit_test(test_other_lines),
 	};
 

@@ -97,7 +97,10 @@ static void add_entry(void *userdata, struct wish_route r, const void *target)
 /* Returns a pool with the routes for `labels`, which has one KEY=VALUE on each line, and NEXT between containers. */
 static struct pool pool_of(const char *labels, struct router_policy policy)
 {
-	struct pool p = {.arena = arena_new(), .policy = policy, .left_out = "", .definitions = definitions_new()};
+	struct pool p = {.arena = arena_new(),
+		.policy = policy,
+		.left_out = "",
+		.definitions = definitions_new()};
 	char *rest = arena_printf(p.arena, "%s\n" NEXT, labels), *save = NULL;
 	AUTO_FREE struct task_label *list = NULL;
 	size_t n = 0;
@@ -146,9 +149,10 @@ static const char *name_steps(const struct pool *p, const char *text)
 	const char *names = "";
 
 	FOR_ITEMS (step, steps) {
-		json_object *value = json_object_is_type(step, json_type_object)
-					     ? lh_entry_v(lh_table_head(json_object_get_object(step)))
-					     : step;
+		json_object *value =
+			json_object_is_type(step, json_type_object)
+				? lh_entry_v(lh_table_head(json_object_get_object(step)))
+				: step;
 
 		names = arena_printf(p->arena, "%s+%s", names, json_object_get_string(value));
 	}
@@ -164,7 +168,8 @@ static const char *ask(const struct pool *p, const char *url)
 	const struct entry *e;
 	bool marked;
 
-	if (longest(p, "*:HTTP/") && !router_pool_has_host(&p->policy, host) && !longest(p, wish_key_for(p->arena, host, false, "/")) &&
+	if (longest(p, "*:HTTP/") && !router_pool_has_host(&p->policy, host) &&
+		!longest(p, wish_key_for(p->arena, host, false, "/")) &&
 		!longest(p, arena_printf(p->arena, "%s" WISH_OWN, host)))
 		host = "*";
 	marked = *url != 'b' && longest(p, wish_key_for(p->arena, host, false, "/"));
@@ -173,7 +178,8 @@ static const char *ask(const struct pool *p, const char *url)
 		return "-";
 	if (wish_action_of(e->route) == WISH_REDIRECTS)
 		return "redirect";
-	return e->steps ? arena_printf(p->arena, "%s%s", e->port, name_steps(p, e->steps)) : e->port;
+	return e->steps ? arena_printf(p->arena, "%s%s", e->port, name_steps(p, e->steps))
+			: e->port;
 }
 
 struct example {
@@ -219,12 +225,16 @@ static void test_rules(void **state)
 		{R "r.rule=Host(`a`) && ClientIP(`10.0.0.0/8`)", NOTHING,
 			"r.rule: router r is left out: this label has ClientIP,"},
 		{R "r.rule=Host(`a`) && !PathPrefix(`/x`)", NOTHING, "a negation"},
-		{R "r.rule=Host(`a`) && Path(`/`)", SERVED " http://a/x - http://a/%25 - bare://a/x -"},
+		{R "r.rule=Host(`a`) && Path(`/`)",
+			SERVED " http://a/x - http://a/%25 - bare://a/x -"},
 		{R "r.rule=Host(`a`) && Path(`/x`)",
-			NOTHING " http://a/x 80 http://a//%78 80 http://a/x/ - http://a/x%25/ - http://a/xy -"},
+			NOTHING " http://a/x 80 http://a//%78 80 http://a/x/ - http://a/x%25/ - "
+				"http://a/xy -"},
 		{R "r.rule=Host(`a`) && (Path(`/x`) || PathPrefix(`/x`))", "http://a/xy 80"},
-		{R "r.rule=Host(`a`) && PathPrefix(`/x`) && Path(`/x/y`)", "http://a/x/y 80 http://a/x -"},
-		{R "r.rule=Host(`a`) && PathPrefix(`/x/y`) && Path(`/x`)", "http://a/x -", "no request"},
+		{R "r.rule=Host(`a`) && PathPrefix(`/x`) && Path(`/x/y`)",
+			"http://a/x/y 80 http://a/x -"},
+		{R "r.rule=Host(`a`) && PathPrefix(`/x/y`) && Path(`/x`)", "http://a/x -",
+			"no request"},
 		{R "r.rule=Host(`a`) && Path(`/{id}`)", NOTHING, "special characters"},
 		{"traefik.frontend.rule= ", NOTHING, "syntax"},
 		{R "r.rule=Host(`a`) && Host(`b`)", NOTHING, "no request meets"},
@@ -345,7 +355,8 @@ static void test_services_and_other_keys(void **state)
 		{RULE "traefik.enable=True", SERVED},
 		{RULE "traefik.enable=yes", NOTHING, "not true or false"},
 		{RULE "traefik.tcp.routers.db.rule=HostSNI(`*`)", SERVED, "router db is left out"},
-		{RULE "traefik.frontend.rule=Host:b\ntraefik.protocol=https", SERVED " http://b/ -"},
+		{RULE "traefik.frontend.rule=Host:b\ntraefik.protocol=https",
+			SERVED " http://b/ -"},
 	};
 
 	check(examples, ARRAY_SIZE(examples));
@@ -444,13 +455,15 @@ static void test_a_condition_alone_closes_nothing(void **state)
 #define HEADERS(keys) WITH("h") M "h.headers." keys
 #define TIMES_8(text) text text text text text text text text
 #define LONG TIMES_8(TIMES_8(TIMES_8("a")))
-#define REDIRECT(regex) WITH("go") M "go.redirectregex.replacement=/\n" M "go.redirectregex.regex=" regex
+#define REDIRECT(regex) \
+	WITH("go") M "go.redirectregex.replacement=/\n" M "go.redirectregex.regex=" regex
 
 static void test_middlewares_are_applied(void **state)
 {
 	static const struct example examples[] = {
 		{WITH("add,cut") CUT ADD, "http://a/ 80+/y+/x bare://a/ - http://a/x/../y -"},
-		{WITH("all") M "all.chain.middlewares=cut@docker, z,add\n" CUT ADD M "z.compress=true",
+		{WITH("all") M "all.chain.middlewares=cut@docker, z,add\n" CUT ADD M
+			       "z.compress=true",
 			"http://a/ 80+/x+/y"},
 		{WITH("add,cut") CUT ADD, "http://a/ 80+/x", NULL, {"", "add", true}},
 		{WITH("up,cut") CUT TO_HTTPS, "http://a/ redirect https://a/ 80+/x"},
@@ -461,7 +474,8 @@ static void test_middlewares_are_applied(void **state)
 		{HEADERS("frameDeny=true"), "http://a/ 80+true"},
 
 		{WITH("all") M "all.chain.middlewares=all", NOTHING, "64 middlewares"},
-		{WITH("all") M "all.chain.middlewares=cut,staff@file\n" CUT, NOTHING, "names staff@file"},
+		{WITH("all") M "all.chain.middlewares=cut,staff@file\n" CUT, NOTHING,
+			"names staff@file"},
 		{WITH("cut") CUT M "cut.addprefix.prefix=/y", NOTHING, "names cut"},
 		{WITH("cut") M "cut.stripprefix.prefixes=/a b", NOTHING, "not a plain path"},
 		{HEADERS("allowedHosts=a"), NOTHING, "h.headers.allowedhosts"},
@@ -471,13 +485,17 @@ static void test_middlewares_are_applied(void **state)
 		{HEADERS("referrerPolicy=\xc3\xa4"), NOTHING, "not plain ASCII"},
 		{HEADERS("contentSecurityPolicy=$NONCE"), NOTHING, "contentsecuritypolicy"},
 		{HEADERS("accessControlAllowOriginList=a,}"), NOTHING, "not an origin"},
-		{HEADERS("accessControlAllowOriginListRegex=" TIMES_8(TIMES_8("^a\\d\\d\\d")) "a"), NOTHING, "500 bytes"},
-		{WITH("go") M "go.redirectregex.regex=a\n" M "go.redirectregex.replacement=" LONG, NOTHING, "500 bytes"},
-		{WITH(TIMES_8("h,") "h") M "h.headers.referrerPolicy=" LONG, NOTHING, "4,000 bytes"},
+		{HEADERS("accessControlAllowOriginListRegex=" TIMES_8(TIMES_8("^a\\d\\d\\d")) "a"),
+			NOTHING, "500 bytes"},
+		{WITH("go") M "go.redirectregex.regex=a\n" M "go.redirectregex.replacement=" LONG,
+			NOTHING, "500 bytes"},
+		{WITH(TIMES_8("h,") "h") M "h.headers.referrerPolicy=" LONG, NOTHING,
+			"4,000 bytes"},
 		{HEADERS("customRequestHeaders.a b=c"), NOTHING, "is not known"},
 		{HEADERS("customResponseHeaders.Content-Length=1"), NOTHING, "content-length"},
-		{REDIRECT("^(a+)+$"), NOTHING, "go.redirectregex.regex: router r is left out: this "
-					       "label has a repeated group"},
+		{REDIRECT("^(a+)+$"), NOTHING,
+			"go.redirectregex.regex: router r is left out: this "
+			"label has a repeated group"},
 	};
 
 	check(examples, ARRAY_SIZE(examples));
@@ -488,23 +506,29 @@ static void test_middlewares_of_other_services(void **state)
 	static const struct example examples[] = {
 		{WITH("cut") NEXT CUT, "http://a/ 80+/x"},
 		{WITH("up") NEXT TO_HTTPS, "http://a/ redirect https://a/ 80"},
-		{WITH("all") ADD NEXT M "all.chain.middlewares=cut,add\n" CUT, "http://a/ 80+/x+/y"},
+		{WITH("all") ADD NEXT M "all.chain.middlewares=cut,add\n" CUT,
+			"http://a/ 80+/x+/y"},
 		{WITH("cut") NEXT CUT NEXT CUT "service=other", "http://a/ 80+/x"},
 		/* Two releases of one service. */
 		{WITH("cut") NEXT CUT NEXT M "cut.stripprefix.prefixes=/z", "http://a/ 80+/x"},
-		{M "cut.stripprefix.prefixes=/z\nservice=other\n" NEXT WITH("cut") CUT, "http://a/ 80+/x"},
+		{M "cut.stripprefix.prefixes=/z\nservice=other\n" NEXT WITH("cut") CUT,
+			"http://a/ 80+/x"},
 
 		{WITH("cut") NEXT CUT "owner=consul", NOTHING, "no running service defines it"},
 		{WITH("cut") NEXT CUT "traefik.enable=false", NOTHING, "no running service"},
 		{WITH("cut") NEXT CUT "traefik.http.router.x=y", NOTHING, "traefik.http.router.x"},
 		{WITH("cut") NEXT CUT NEXT M "cut.stripprefix.prefixes=/z\nservice=other", NOTHING,
 			"defined by several services"},
-		{WITH("cut") NEXT CUT NEXT M "cut.basicauth.users=secret", NOTHING, "defined by several"},
-		{WITH("cut") NEXT M "cut.basicauth.users=secret\n" NEXT CUT, NOTHING, "defined by several"},
-		{WITH("all") NEXT CUT M "all.chain.middlewares=cut\n" NEXT CUT M "all.chain.middlewares=cut,pw@file", NOTHING,
+		{WITH("cut") NEXT CUT NEXT M "cut.basicauth.users=secret", NOTHING,
 			"defined by several"},
+		{WITH("cut") NEXT M "cut.basicauth.users=secret\n" NEXT CUT, NOTHING,
+			"defined by several"},
+		{WITH("all") NEXT CUT M "all.chain.middlewares=cut\n" NEXT CUT M
+					"all.chain.middlewares=cut,pw@file",
+			NOTHING, "defined by several"},
 		{WITH("cut") "unheard=yes\n" NEXT CUT, NOTHING, "no running service"},
-		{WITH("all") NEXT M "all.chain.middlewares=staff\n" PASSWORD, NOTHING, "restricts access"},
+		{WITH("all") NEXT M "all.chain.middlewares=staff\n" PASSWORD, NOTHING,
+			"restricts access"},
 	};
 
 	check(examples, ARRAY_SIZE(examples));
@@ -524,15 +548,18 @@ static void test_a_rule_without_a_host(void **state)
 		{ALL R "all.priority=99\n" NEXT RULE, "http://a/ 81"},
 		{ALL NEXT ADMIN, "http://a/admin - http://a/ 81 http://b/admin 81", "router admin"},
 		{ALL NEXT WITH("staff") R "r.priority=99", NOTHING " http://b/ 81", "router r"},
-		{ALL NEXT GUARDED R "x.rule=HostRegexp(`^[a-z]+\\.b$`)", "http://a.b/ -", "router x"},
+		{ALL NEXT GUARDED R "x.rule=HostRegexp(`^[a-z]+\\.b$`)", "http://a.b/ -",
+			"router x"},
 		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`) && Method(`POST`)",
 			"http://a/ 81 http://a/x -", "router x"},
 		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`) && Query(`a`, `b`)",
 			"http://a/ 81 http://a/x -", "router x"},
-		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`)\n" R "x.entrypoints=lan\n" R "x.priority=99\n" NEXT RULE R "r.priority=50",
+		{ALL R "all.service=all\n" GUARDED R "x.rule=PathPrefix(`/x`)\n" R
+		       "x.entrypoints=lan\n" R "x.priority=99\n" NEXT RULE R "r.priority=50",
 			"http://b/ 81 http://b/x - http://a/x 80", "router x"},
 		/* It gets nothing of another owner's name, nor of the pool's. */
-		{ALL NEXT R "r.rule=Host(`a.org`) && PathPrefix(`/x`)", "http://a.org/x 80 http://b/ 81 http://a.org/ -", NULL,
+		{ALL NEXT R "r.rule=Host(`a.org`) && PathPrefix(`/x`)",
+			"http://a.org/x 80 http://b/ 81 http://a.org/ -", NULL,
 			{"", "", true, .hosts = "*.org"}},
 		{ALL R "all.priority=99\n" NEXT RULE "owner=consul", SERVED " http://b/ 81"},
 		{ALL NEXT BLOG "owner=consul", NOTHING},
@@ -552,15 +579,19 @@ static void test_an_upgrade_publishes_nothing(void **state)
 		{RULE, SERVED, NULL, BEFORE},
 		{WITH("up") TO_HTTPS, "http://a/ redirect https://a/ 80", NULL, BEFORE},
 		{WITH("cut") CUT, SERVED, NULL, {"", "cut", true, .waits = ROUTERS_RECENT_WAIT}},
-		{WITH("cut,up") CUT TO_HTTPS, "http://a/ redirect https://a/ 80", NULL, {"", "cut", true, .waits = ROUTERS_RECENT_WAIT}},
+		{WITH("cut,up") CUT TO_HTTPS, "http://a/ redirect https://a/ 80", NULL,
+			{"", "cut", true, .waits = ROUTERS_RECENT_WAIT}},
 		{RULE "traefik.internal=true", NOTHING, WAITS, BEFORE},
 		{WITH("cut") CUT, NOTHING, WAITS, BEFORE},
 		{WITH("up") NEXT TO_HTTPS, NOTHING, WAITS, BEFORE},
 		{ALL, NOTHING, WAITS, BEFORE},
-		{RULE R "x.rule=Host(`a`) && Path(`/x`)", SERVED " http://a/x - http://a/xy -", WAITS, BEFORE},
+		{RULE R "x.rule=Host(`a`) && Path(`/x`)", SERVED " http://a/x - http://a/xy -",
+			WAITS, BEFORE},
 		{RULE NEXT TRIAL "traefik.internal=true", NOTHING, "has Header", BEFORE},
-		{RULE "traefik.frontend.rule=Host:a;PathPrefix:/x", "http://a/x -", "is of Traefik 1", BEFORE},
-		{RULE "traefik.internal=true\n" R "r.entrypoints=lan", NOTHING, "names lan", BEFORE},
+		{RULE "traefik.frontend.rule=Host:a;PathPrefix:/x", "http://a/x -",
+			"is of Traefik 1", BEFORE},
+		{RULE "traefik.internal=true\n" R "r.entrypoints=lan", NOTHING, "names lan",
+			BEFORE},
 		{RULE, NOTHING, WAITS, {"", "", true, .waits = ROUTERS_ALL_WAIT}},
 		{RULE R "r.entrypoints=web,web-tls\n" R "r.tls=true", NOTHING, WAITS, BEFORE},
 		{RULE R "r.entrypoints=web,web-tls", "http://a/ 80 https://a/ -", NULL, BEFORE},

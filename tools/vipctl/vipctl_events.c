@@ -86,6 +86,7 @@ int run_events(const struct options *o, int argc, char **argv)
 {
 	struct search s = {.json = o->json, .text = ""};
 	AUTO_FREE char *address = NULL; /* if the text is a host's name */
+	AUTO_FREE char *site = NULL;    /* if it is a URL */
 	unsigned long seconds = 3600;
 	int n = 0;
 
@@ -106,6 +107,10 @@ int run_events(const struct options *o, int argc, char **argv)
 	if (n > 1) {
 		fputs("Usage: vipctl events [--since=TIME] [--all] [VIP|NODE]\n", stderr);
 		return 2;
+	}
+	if (strstr(s.text, "://")) {
+		s.text = strstr(s.text, "://") + strlen("://");
+		s.text = site = xstrndup(s.text, strcspn(s.text, ":/?"));
 	}
 	s.from = (double)time(NULL) - (double)seconds;
 	if (*s.text && node_address(o, s.text, &address) != 0)

@@ -239,8 +239,12 @@ static int compare(struct pool *old, struct pool *new)
 {
 	json_object *old_json = json_tokener_parse(pool_to_json(old));
 	json_object *new_json = json_tokener_parse(pool_to_json(new));
-	bool differs = print_difference("", old_json, new_json);
+	bool differs;
 
+	/* Otherwise "diff || update" would publish the routers that wait, although nobody has changed the file. */
+	json_object_object_del(old_json, POOL_LABEL_KEY);
+	json_object_object_del(new_json, POOL_LABEL_KEY);
+	differs = print_difference("", old_json, new_json);
 	if (differs)
 		puts(needs_reload(old, new) ? "HAProxy has to reload."
 					    : "HAProxy does not have to reload.");

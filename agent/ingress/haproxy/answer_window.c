@@ -5,6 +5,8 @@
 
 /* So many answers say whether a server fails. */
 #define JUDGED_BY 10
+/* So many good ones in a row say that it is repaired. */
+#define REPAIRED_BY 3
 
 struct answer_count answer_window_total(const struct answer_window *r)
 {
@@ -39,8 +41,9 @@ void answer_window_add(struct answer_window *r, struct answer_count counters, ui
 	bucket->n_5xx += counters.n_5xx - last.n_5xx;
 	r->latest.n_all += counters.n_all - last.n_all;
 	r->latest.n_5xx += counters.n_5xx - last.n_5xx;
-	if (r->latest.n_all >= JUDGED_BY) {
-		r->fails = 2 * r->latest.n_5xx > r->latest.n_all;
+	r->n_good = counters.n_5xx > last.n_5xx ? 0 : r->n_good + counters.n_all - last.n_all;
+	if (r->latest.n_all >= JUDGED_BY || r->n_good >= REPAIRED_BY) {
+		r->fails = r->n_good < REPAIRED_BY && 2 * r->latest.n_5xx > r->latest.n_all;
 		r->latest = (struct answer_count){0};
 	}
 	if (counters.n_all > last.n_all)

@@ -16,15 +16,15 @@
 #define TARGET "var(txn.vipd_target)"
 /* A prefix was the whole path. Traefik's path is then empty, while HAProxy's is "/". */
 #define BARE "{ var(txn.vipd_bare) -m found }"
-#define PREFLIGHT                                                      \
-	" { method OPTIONS } { req.hdr(origin) -m found }"             \
+#define PREFLIGHT                                          \
+	" { method OPTIONS } { req.hdr(origin) -m found }" \
 	" { req.hdr(access-control-request-method) -m found }"
 
 struct writer {
 	FILE *out;
 	struct arena *arena;
 	const char *when; /* The end of each rule: " if CONDITION". */
-	size_t step;      /* The place of the middleware in its router, which names its variables. */
+	size_t step; /* The place of the middleware in its router, which names its variables. */
 };
 
 /* Returns the text as one word of a format, in which "%" would begin a field. */
@@ -47,19 +47,20 @@ static const char *is_set(const struct writer *w, const char *name)
 
 static void put_note(const struct writer *w, const char *name, const char *value, const char *also)
 {
-	fprintf(w->out, REQUEST "set-var(txn.vipd_%s%zu) %s%s%s\n", name, w->step, value, w->when, also);
+	fprintf(w->out, REQUEST "set-var(txn.vipd_%s%zu) %s%s%s\n", name, w->step, value, w->when,
+		also);
 }
 
 /* ---- headers ---- */
 
-static void put_headers(const struct writer *w, const char *rule, struct middleware_headers all,
-	const char *also)
+static void put_headers(
+	const struct writer *w, const char *rule, struct middleware_headers all, const char *also)
 {
 	for (const struct middleware_header *h = all.list; h < all.list + all.n; h++) {
 		fprintf(w->out, "%s%s-header", rule, *h->value ? "set" : "del");
 		syntax_put_word(w->out, " ", "%s", h->name);
-		fprintf(w->out, " %s%s%s%s\n", *h->value ? as_format(w, h->value) : "", w->when, also,
-			h->needs_tls ? is_set(w, "tls") : "");
+		fprintf(w->out, " %s%s%s%s\n", *h->value ? as_format(w, h->value) : "", w->when,
+			also, h->needs_tls ? is_set(w, "tls") : "");
 	}
 }
 
@@ -71,7 +72,9 @@ static void put_origins(const struct writer *w, const struct middleware *m)
 
 		put_note(w, "origin", "req.fhdr(origin)",
 			arena_printf(w->arena,
-				" { req.fhdr(origin),length lt 300 } { req.fhdr(origin) -m reg %s }", word));
+				" { req.fhdr(origin),length lt 300 } { req.fhdr(origin) -m reg %s "
+				"}",
+				word));
 	}
 	for (size_t i = m->words.n; i-- > 0;) {
 		AUTO_FREE char *word = syntax_quote("%s", m->words.list[i]);
@@ -105,10 +108,13 @@ static void put_answer_headers(const struct writer *w, const struct middleware *
 	put_headers(w, ANSWER, m->answer, passed);
 	put_headers(w, ANSWER, m->preflight, is_set(w, "preflight"));
 	if (m->words.n || m->origin_pcre)
-		fprintf(w->out, ANSWER "set-header access-control-allow-origin %%[var(txn.vipd_origin%zu)]%s%s\n",
+		fprintf(w->out,
+			ANSWER
+			"set-header access-control-allow-origin %%[var(txn.vipd_origin%zu)]%s%s\n",
 			w->step, w->when, is_set(w, "origin"));
 	if (m->varies_by_origin)
-		fprintf(w->out, ANSWER "add-header vary Origin%s%s !{ res.hdr(vary) -m str Origin }\n",
+		fprintf(w->out,
+			ANSWER "add-header vary Origin%s%s !{ res.hdr(vary) -m str Origin }\n",
 			w->when, passed);
 }
 
@@ -120,7 +126,8 @@ static const char *spell_path(const struct writer *w, const char *path)
 	char *text = arena_alloc(w->arena, 20 * strlen(path) + 1), *end = text;
 
 	for (const unsigned char *c = (const unsigned char *)path; *c; c++)
-		end += *c == '/' ? sprintf(end, "(?:/|%%2[Ff])/*+") : sprintf(end, "(?:\\x%02x|%%(?i:%02x))", *c, *c);
+		end += *c == '/' ? sprintf(end, "(?:/|%%2[Ff])/*+")
+				 : sprintf(end, "(?:\\x%02x|%%(?i:%02x))", *c, *c);
 	return text;
 }
 
@@ -132,24 +139,34 @@ static void put_strip(const struct writer *w, const struct middleware *m)
 	for (size_t i = 0; i < m->words.n; i++) {
 		const char *prefix = m->words.list[i], *pcre = spell_path(w, prefix);
 
-		fprintf(w->out, REQUEST "set-var(txn.vipd_prefix%zu) int(%zu)%s !%s { path -m reg '^%s' }\n",
+		fprintf(w->out,
+			REQUEST
+			"set-var(txn.vipd_prefix%zu) int(%zu)%s !%s { path -m reg '^%s' }\n",
 			w->step, i, w->when, stripped + 1, pcre);
-		fprintf(w->out, REQUEST "set-var(txn.vipd_bare) bool(true)%s { var(txn.vipd_prefix%zu) -m int %zu } "
-					"{ path -m reg '^%s$' }\n",
+		fprintf(w->out,
+			REQUEST "set-var(txn.vipd_bare) bool(true)%s { var(txn.vipd_prefix%zu) -m "
+				"int %zu } "
+				"{ path -m reg '^%s$' }\n",
 			w->when, w->step, i, pcre);
-		fprintf(w->out, REQUEST "replace-path '^%s/*(.*)' '/\\1'%s { var(txn.vipd_prefix%zu) -m int %zu }\n",
+		fprintf(w->out,
+			REQUEST "replace-path '^%s/*(.*)' '/\\1'%s { var(txn.vipd_prefix%zu) -m "
+				"int %zu }\n",
 			pcre, w->when, w->step, i);
-		fprintf(w->out, REQUEST "add-header X-Forwarded-Prefix %s%s { var(txn.vipd_prefix%zu) -m int %zu }\n",
+		fprintf(w->out,
+			REQUEST "add-header X-Forwarded-Prefix %s%s { var(txn.vipd_prefix%zu) -m "
+				"int %zu }\n",
 			as_format(w, prefix), w->when, w->step, i);
 	}
-	fprintf(w->out, REQUEST "deny deny_status 400%s%s" DISPATCH_HAS_DOTS "\n", w->when, stripped);
+	fprintf(w->out, REQUEST "deny deny_status 400%s%s" DISPATCH_HAS_DOTS "\n", w->when,
+		stripped);
 }
 
 static void put_add(const struct writer *w, const struct middleware *m)
 {
 	const char *prefix = m->words.list[0];
 
-	syntax_put_word(w->out, REQUEST "set-path ", "%s%s%%[path]", *prefix == '/' ? "" : "/", prefix);
+	syntax_put_word(
+		w->out, REQUEST "set-path ", "%s%s%%[path]", *prefix == '/' ? "" : "/", prefix);
 	fprintf(w->out, "%s !" BARE "\n", w->when);
 	syntax_put_word(w->out, REQUEST "set-path ", "%s%s", *prefix == '/' ? "" : "/", prefix);
 	fprintf(w->out, "%s " BARE "\n" REQUEST "unset-var(txn.vipd_bare)%s\n", w->when, w->when);
@@ -160,15 +177,23 @@ static void put_redirect(const struct writer *w, const struct middleware *m)
 {
 	static const char differs[] = " !{ " TARGET ",strcmp(txn.vipd_url) eq 0 }";
 
-	fprintf(w->out, REQUEST "set-var-fmt(txn.vipd_url) http://%%[req.fhdr(host)]%%[pathq]%s !vipd_secure\n", w->when);
-	fprintf(w->out, REQUEST "set-var-fmt(txn.vipd_url) https://%%[req.fhdr(host)]%%[pathq]%s vipd_secure\n", w->when);
+	fprintf(w->out,
+		REQUEST
+		"set-var-fmt(txn.vipd_url) http://%%[req.fhdr(host)]%%[pathq]%s !vipd_secure\n",
+		w->when);
+	fprintf(w->out,
+		REQUEST
+		"set-var-fmt(txn.vipd_url) https://%%[req.fhdr(host)]%%[pathq]%s vipd_secure\n",
+		w->when);
 	if (m->expression.is_quadratic)
-		fprintf(w->out, REQUEST "return status 414%s { " URL ",length gt " EXPRESSION_TEXT_MAX " }\n",
+		fprintf(w->out,
+			REQUEST "return status 414%s { " URL ",length gt " EXPRESSION_TEXT_MAX
+				" }\n",
 			w->when);
 	fprintf(w->out, REQUEST "return status 414%s", w->when);
 	syntax_put_word(w->out, " !{ " URL " -m reg ", "%s|", m->expression.pcre);
-	syntax_put_word(w->out, " }\n" REQUEST "set-var(txn.vipd_target) ", URL ",regsub('%s','%s')",
-		m->expression.pcre, m->replacement);
+	syntax_put_word(w->out, " }\n" REQUEST "set-var(txn.vipd_target) ",
+		URL ",regsub('%s','%s')", m->expression.pcre, m->replacement);
 	fprintf(w->out, "%s\n", w->when);
 	fprintf(w->out, REQUEST "redirect code %d location %%[" TARGET "]%s%s { method GET }\n",
 		m->is_permanent ? 301 : 302, w->when, differs);
@@ -194,8 +219,8 @@ static void put_request(const struct writer *w, const struct middleware *m)
 		put_add(w, m);
 		break;
 	case MIDDLEWARE_TO_HTTPS:
-		fprintf(w->out, REQUEST "redirect code 307 location %s%s !vipd_secure\n", DISPATCH_HTTPS_URL,
-			w->when);
+		fprintf(w->out, REQUEST "redirect code 307 location %s%s !vipd_secure\n",
+			DISPATCH_HTTPS_URL, w->when);
 		break;
 	case MIDDLEWARE_END:
 		fprintf(w->out, REQUEST "return status 418%s\n", w->when);
@@ -238,7 +263,8 @@ void middlewares_put(FILE *out, json_object *routers)
 		{
 			if (wish_check_route(route))
 				continue;
-			fprintf(out, REQUEST "set-var(txn.vipd_router) int(%d) if", json_object_get_int(number));
+			fprintf(out, REQUEST "set-var(txn.vipd_router) int(%d) if",
+				json_object_get_int(number));
 			syntax_put_condition(out, "var(txn.route)", "beg", route);
 			fputc('\n', out);
 		}

@@ -39,7 +39,8 @@ struct host {
 	size_t n_claims, n_points;
 	struct routing_claim *claims;
 	struct point *points;
-	const struct routing_claim *for_all; /* A claim that serves the names that nobody has, or NULL. */
+	const struct routing_claim
+		*for_all; /* A claim that serves the names that nobody has, or NULL. */
 };
 
 static const char *path_of(const struct routing_claim *c)
@@ -183,7 +184,8 @@ static bool needs_schemes(const struct host *h)
 {
 	for (const struct routing_claim *c = h->claims; c < h->claims + h->n_claims; c++)
 		if (!is_open(c) || c->by_pattern ||
-			(c->router && (c->router->steps || str_ends_with(c->route, ROUTER_PATH_END))))
+			(c->router &&
+				(c->router->steps || str_ends_with(c->route, ROUTER_PATH_END))))
 			return true;
 	return false;
 }
@@ -298,7 +300,9 @@ static void resolve_host(struct host *h)
 		emit_routes_by_scheme(h))
 		return;
 	if (h->for_all && strcmp(h->name, ROUTER_ALL_HOSTS) != 0)
-		emit(h, wish_with_action(h->arena, WISH_CLOSES, arena_printf(h->arena, "%s" WISH_OWN, h->name)),
+		emit(h,
+			wish_with_action(h->arena, WISH_CLOSES,
+				arena_printf(h->arena, "%s" WISH_OWN, h->name)),
 			NULL, h->for_all->target);
 }
 
@@ -319,7 +323,8 @@ static void add_patterns(struct host *h, const struct routing_claim *patterns, s
 
 	for (const struct routing_claim *c = patterns; c < patterns + n; c++) {
 		AUTO_FREE char *pattern = xstrndup(c->route, strcspn(c->route, "/"));
-		bool is_idle = c->verdict.is_weak ? !h->for_all || c->verdict.yields : !h->for_all && is_open(c);
+		bool is_idle = c->verdict.is_weak ? !h->for_all || c->verdict.yields
+						  : !h->for_all && is_open(c);
 
 		if (is_idle || (*h->name != '*' && !traefik_host_fits(pattern, h->name)))
 			continue;
@@ -386,12 +391,13 @@ void routing_resolve(struct arena *arena, struct routing_claim *claims, size_t n
 	n_counted = n_counted < PATTERNS_MAX ? n_counted : PATTERNS_MAX;
 	for (size_t i = n_patterns, end = i; i < n; i = end) {
 		size_t n_name = strcspn(claims[i].route, "/");
-		struct host h = {arena, found, userdata, arena_strndup(arena, claims[i].route, n_name),
-			.claims = &claims[i]};
+		struct host h = {arena, found, userdata,
+			arena_strndup(arena, claims[i].route, n_name), .claims = &claims[i]};
 		bool is_wanted = false;
 
 		h.for_all = for_all && !router_pool_has_host(policy, h.name) ? for_all : NULL;
-		for (; end < n && strncmp(claims[end].route, claims[i].route, n_name + 1) == 0; end++)
+		for (; end < n && strncmp(claims[end].route, claims[i].route, n_name + 1) == 0;
+			end++)
 			is_wanted |= !only_reserves(&claims[end]);
 		h.n_claims = end - i;
 		if (!is_wanted && (!h.for_all || is_for_all(&h)))

@@ -104,8 +104,9 @@ struct server_errors {
 	const char *backend, *server; /* They look like "web" and "10.0.0.5:31000". */
 	const char *host;             /* People call the server's host by this name. */
 	uint64_t n_errors, n_answers; /* The answers include the errors. */
-	uint64_t n_of_backend;        /* The answers of all the backend's servers; 0 if they are not known. */
-	bool fails_alone;             /* Most of its latest answers were errors, while another server works. */
+	uint64_t
+		n_of_backend; /* The answers of all the backend's servers; 0 if they are not known. */
+	bool fails_alone; /* Most of its latest answers were errors, while another server works. */
 };
 /* Returns whether they are worth a warning. Most sites have a few. */
 bool server_errors_are_many(const struct server_errors *e);

@@ -12,14 +12,17 @@ static struct condition *find_or_add(
 	HASH_FIND_STR(*all, key, c);
 	if (!c) {
 		c = xcalloc(1, sizeof(*c));
-		*c = (struct condition){
-			.key = xstrdup(key), .subject = xstrdup(subject), .since = now, .bad_since = now};
+		*c = (struct condition){.key = xstrdup(key),
+			.subject = xstrdup(subject),
+			.since = now,
+			.bad_since = now};
 		HASH_ADD_KEYPTR(hh, *all, c->key, strlen(c->key), c);
 	}
 	return c;
 }
 
-struct condition *conditions_see(struct condition **all, const char *key, const char *subject, nsec_t now)
+struct condition *conditions_see(
+	struct condition **all, const char *key, const char *subject, nsec_t now)
 {
 	struct condition *c = find_or_add(all, key, subject, now);
 
@@ -60,14 +63,16 @@ static nsec_t from_wall(uint64_t seconds, nsec_t now, uint64_t wall_us)
 void conditions_save(FILE *f, const struct condition *all, nsec_t now, uint64_t wall_us)
 {
 	for (const struct condition *c = all; c; c = c->hh.next)
-		if ((c->said || c->is_problem) && !strpbrk(c->key, "\t\n") && !strpbrk(c->subject, "\t\n"))
+		if ((c->said || c->is_problem) && !strpbrk(c->key, "\t\n") &&
+			!strpbrk(c->subject, "\t\n"))
 			fprintf(f, "%" PRIu64 " %" PRIu64 " %s %" PRIx64 "\t%s\t%s\t%s\n",
-				to_wall(c->since, now, wall_us), to_wall(c->bad_since, now, wall_us),
-				verdict_text(c->verdict), c->said, c->key, c->subject, str_or(c->text, ""));
+				to_wall(c->since, now, wall_us),
+				to_wall(c->bad_since, now, wall_us), verdict_text(c->verdict),
+				c->said, c->key, c->subject, str_or(c->text, ""));
 }
 
-void conditions_load(
-	struct condition **of_vips, struct condition **problems, char *text, nsec_t now, uint64_t wall_us)
+void conditions_load(struct condition **of_vips, struct condition **problems, char *text,
+	nsec_t now, uint64_t wall_us)
 {
 	for (char *line; (line = strsep(&text, "\n"));) {
 		const char *head = strsep(&line, "\t"), *key = strsep(&line, "\t");

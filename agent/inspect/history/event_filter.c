@@ -28,7 +28,8 @@ static bool has_word(const char *text, const char *word)
 
 static bool has(const struct filter *f, const char *text)
 {
-	return f->how == EVENT_BY_WORD ? has_word(text, f->text) : strcasestr(text, f->text) != nullptr;
+	return f->how == EVENT_BY_WORD ? has_word(text, f->text)
+				       : strcasestr(text, f->text) != nullptr;
 }
 
 /* `name` is like "db.vip.internal:5432". */
@@ -67,8 +68,10 @@ static char *narrow(const struct filter *f, json_object *event)
 
 static bool is_about(const struct filter *f, json_object *event)
 {
-	static const char *const keys[] = {"vip", "address", "backend", "task", "detail", "text", "subject"};
-	const char *vip = get_text(event, "vip", *text_at(event, "text") ? text_at(event, "detail") : "");
+	static const char *const keys[] = {
+		"vip", "address", "backend", "task", "detail", "text", "subject"};
+	const char *vip =
+		get_text(event, "vip", *text_at(event, "text") ? text_at(event, "detail") : "");
 	bool is_merged = event_is_merged(event);
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)

@@ -58,11 +58,14 @@ struct merger *merger_free(struct merger *b)
 	return nullptr;
 }
 
-void merger_add(struct merger *b, enum event_kind kind, const char *subject, const char *text, const char *more)
+void merger_add(struct merger *b, enum event_kind kind, const char *subject, const char *text,
+	const char *more)
 {
 	size_t n_texts = b->texts.n, n_seen = b->seen.n;
-	bool is_short = n_texts >= TEXTS_MAX && strset_find(&b->texts, text, strlen(text)) == STRSET_NONE;
-	uint32_t number = strset_add(&b->texts, text, is_short ? strcspn(text, ":,(") : strlen(text));
+	bool is_short =
+		n_texts >= TEXTS_MAX && strset_find(&b->texts, text, strlen(text)) == STRSET_NONE;
+	uint32_t number =
+		strset_add(&b->texts, text, is_short ? strcspn(text, ":,(") : strlen(text));
 	struct merged *m = &b->list[number];
 
 	if (number == n_texts) {
@@ -73,7 +76,8 @@ void merger_add(struct merger *b, enum event_kind kind, const char *subject, con
 		m->names = xopen_memstream(&m->event.detail, &m->n_bytes);
 	}
 	if (strset_number(&b->seen, arena_printf(b->arena, "%u %s", number, subject)) == n_seen)
-		b->n_bytes += (size_t)fprintf(m->names, "%s%s", m->n_subjects++ ? ", " : "", subject);
+		b->n_bytes +=
+			(size_t)fprintf(m->names, "%s%s", m->n_subjects++ ? ", " : "", subject);
 	if (b->n_bytes >= NAMES_BYTES_MAX || b->texts.n == EVENTS_MAX)
 		merger_end(b);
 }
@@ -87,7 +91,8 @@ void merger_end(struct merger *b)
 
 		fclose(m->names);
 		if (m->n_subjects > 1)
-			e->subject = arena_printf(b->arena, "%s and %zu more", e->subject, m->n_subjects - 1);
+			e->subject = arena_printf(
+				b->arena, "%s and %zu more", e->subject, m->n_subjects - 1);
 		else if (m->more)
 			e->text = arena_printf(b->arena, "%s; %s", e->text, m->more);
 		b->tell(b->userdata, e);

@@ -9,6 +9,7 @@ struct merger *merger_new(void (*tell)(void *userdata, struct event *e), void *u
 struct merger *merger_free(struct merger *b); /* Takes NULL, and returns NULL. */
 
 /* Copies the texts. `more` is appended to the text only if this stays the only subject. It may be NULL. */
-void merger_add(struct merger *b, enum event_kind kind, const char *subject, const char *text, const char *more);
+void merger_add(struct merger *b, enum event_kind kind, const char *subject, const char *text,
+	const char *more);
 /* Tells the events that were added. */
 void merger_end(struct merger *b);

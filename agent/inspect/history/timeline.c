@@ -4,8 +4,8 @@
 #include "agent/base/arena.h"
 #include "agent/base/checksum.h"
 #include "agent/base/state_file.h"
-#include "agent/inspect/history/merger.h"
 #include "agent/inspect/history/conditions.h"
+#include "agent/inspect/history/merger.h"
 #include "agent/inspect/history/watch.h"
 #include "agent/inspect/problems/survey.h"
 #include "agent/inspect/sites/sites.h"
@@ -45,7 +45,8 @@ struct timeline {
 	uint64_t stamps[RECENT_LOOKS];
 	/* These are the totals of the last full scan of the VIPs, or NULL before the first one. */
 	const struct vip_tally *tally;
-	struct condition *of_vips, *of_primaries, *of_others;
+	struct condition *of_vips, *of_primaries, *of_sites, *of_others;
+	bool knows_sites; /* `of_sites` has had all of them. */
 	/* Events about VIPs have their own merger, because a scan of the VIPs may take several turns of the event
 	 * loop. */
 	struct merger *vip_events, *other_events;
@@ -105,7 +106,8 @@ static void sweep(struct timeline *t, struct condition **all, nsec_t now, bool w
 		}
 		if (c->is_problem)
 			merger_add(t->other_events, EVENT_PROBLEM_OVER, c->subject,
-				TEXT(t, "over, %s (was: %s)", say_length(t, c, now), c->text), NULL);
+				TEXT(t, "over, %s (was: %s)", say_length(t, c, now), c->text),
+				NULL);
 		t->is_changed |= c->is_problem || c->said;
 		conditions_drop(all, c);
 	}
@@ -113,8 +115,8 @@ static void sweep(struct timeline *t, struct condition **all, nsec_t now, bool w
 
 /* Records that `holder` now has `thing`, which is a pool's address (for a node) or the DNS name that leads to a
  * database's primary (for a server). If another one had it before, adds an event about the move, with `cause`. */
-static void track_holder(struct timeline *t, struct condition *c, struct merger *b, const char *thing,
-	const char *holder, const char *cause)
+static void track_holder(struct timeline *t, struct condition *c, struct merger *b,
+	const char *thing, const char *holder, const char *cause)
 {
 	AUTO_FREE char *before = NULL;
 
@@ -124,8 +126,8 @@ static void track_holder(struct timeline *t, struct condition *c, struct merger 
 	c->text = xstrdup(holder);
 	if (before)
 		merger_add(b, EVENT_MOVED, c->subject,
-			TEXT(t, "%s has moved from %s to %s", thing, problem_name(&t->texts, before),
-				problem_name(&t->texts, holder)),
+			TEXT(t, "%s has moved from %s to %s", thing,
+				problem_name(&t->texts, before), problem_name(&t->texts, holder)),
 			cause);
 }
 
@@ -214,13 +216,15 @@ static void look_at_vips(struct timeline *t, nsec_t now)
 
 static void add_change(struct timeline *t, const struct vip_change *c, bool with_counts)
 {
-	bool has_count = c->old && c->fresh && with_counts && c->old->n_backends != c->fresh->n_backends;
-	AUTO_FREE char *name = !c->old || !c->fresh || has_count ? view_vip_short_text(c->fresh ?: c->old) : NULL;
+	bool has_count =
+		c->old && c->fresh && with_counts && c->old->n_backends != c->fresh->n_backends;
+	AUTO_FREE char *name =
+		!c->old || !c->fresh || has_count ? view_vip_short_text(c->fresh ?: c->old) : NULL;
 
 	if (has_count)
 		merger_add(t->other_events, EVENT_OFFERS, name,
-			TEXT(t, "the number of backends is now %zu, and was %zu", c->fresh->n_backends,
-				c->old->n_backends),
+			TEXT(t, "the number of backends is now %zu, and was %zu",
+				c->fresh->n_backends, c->old->n_backends),
 			NULL);
 	else if (name)
 		merger_add(t->other_events, EVENT_OFFERS, name,
@@ -268,7 +272,8 @@ static void track_problem(struct timeline *t, const struct problem *p, nsec_t no
 	const char *text = p->text + (repeats ? strlen(THIS_NODE " ") : 0);
 
 	for (size_t i = 0; i == 0 || i < p->n_objects; i++) {
-		const struct condition *c = begin_problem(t, p->kind, p->n_objects ? p->objects[i] : THIS_NODE, now);
+		const struct condition *c =
+			begin_problem(t, p->kind, p->n_objects ? p->objects[i] : THIS_NODE, now);
 
 		if (c)
 			merger_add(t->other_events, EVENT_PROBLEM, c->subject,
@@ -293,15 +298,41 @@ static void keep_site_down(struct timeline *t, const char *site)
 		c->seen = true;
 }
 
+/* The VIP of a site with labels has a name that nobody knows. So the site's own events say when it comes and goes. */
+static void track_presence(
+	struct timeline *t, const struct site_standing *list, size_t n, nsec_t now)
+{
+	struct condition *c, *next;
+
+	for (size_t i = 0; i < n; i++) {
+		unsigned int n_before = HASH_COUNT(t->of_sites);
+
+		c = conditions_see(&t->of_sites, list[i].site->name, list[i].site->name, now);
+		if (t->knows_sites && HASH_COUNT(t->of_sites) > n_before)
+			merger_add(
+				t->other_events, EVENT_OFFERS, c->subject, "is a site now", NULL);
+	}
+	HASH_ITER (hh, t->of_sites, c, next)
+		if (!c->seen)
+			merger_add(t->other_events, EVENT_OFFERS, c->subject,
+				"is no site any more: no rule or running service has the name",
+				NULL);
+	sweep(t, &t->of_sites, now, false);
+	t->knows_sites = true;
+}
+
 /* A problem names only some of its sites. */
 static void track_sites(struct timeline *t, nsec_t now)
 {
 	size_t n;
 	const struct site_standing *list = sites_get(t->d->sites, &n);
 
-	for (const struct site_standing *s = list; s && s < list + n && s->verdict > VERDICT_OK; s++) {
-		const struct problem_kind *kind =
-			problems_find_kind(s->verdict >= VERDICT_FAILING ? "site-down" : "site-degraded");
+	if (t->d->intake.table && !t->d->intake.table->incomplete)
+		track_presence(t, list, n, now);
+	for (const struct site_standing *s = list; s && s < list + n && s->verdict > VERDICT_OK;
+		s++) {
+		const struct problem_kind *kind = problems_find_kind(
+			s->verdict >= VERDICT_FAILING ? "site-down" : "site-degraded");
 
 		if (s->verdict == VERDICT_UNSURE)
 			keep_site_down(t, s->site->name);
@@ -362,7 +393,8 @@ static void tell(void *watch, struct event *e)
 
 static void tell_of_vipd(const struct daemon *d, enum event_kind kind, const char *text)
 {
-	watch_tell(d->watch, &(struct event){.kind = kind, .subject = (char *)THIS_NODE, .text = (char *)text});
+	watch_tell(d->watch,
+		&(struct event){.kind = kind, .subject = (char *)THIS_NODE, .text = (char *)text});
 }
 
 struct timeline *timeline_new(const struct daemon *d)
@@ -380,8 +412,9 @@ struct timeline *timeline_new(const struct daemon *d)
 	if (state_file_read(t->file, &stored))
 		conditions_load(&t->of_vips, &t->of_others, stored.bytes, now_ns(), wall_us());
 	tell_of_vipd(d, EVENT_STARTED,
-		d->crashes.found_at_start ? "vipd has started; the last one has crashed or was killed"
-					  : "vipd has started");
+		d->crashes.found_at_start
+			? "vipd has started; the last one has crashed or was killed"
+			: "vipd has started");
 	return t;
 }
 
@@ -396,6 +429,7 @@ struct timeline *timeline_free(struct timeline *t)
 	state_file_free(t->file);
 	conditions_free(&t->of_vips);
 	conditions_free(&t->of_primaries);
+	conditions_free(&t->of_sites);
 	conditions_free(&t->of_others);
 	survey_free(t->survey);
 	problems_done(&t->texts);

@@ -1,13 +1,23 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* Detects tags and labels of services that have no effect. Every node finds them in its own table. */
-#include <limits.h>
-
 #include "agent/base/arena.h"
+#include "agent/ingress/pool/select.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/table/task_id.h"
 
 /* Of the names that other owners have, so many are listed. */
 #define TAKEN_MAX 20
+
+static bool serves_traefik(const struct daemon *d)
+{
+	size_t n;
+	const struct pool *const *pools = selection_pools(d->selection, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (pool_has_traefik(pools[i]))
+			return true;
+	return false;
+}
 
 /* Returns the next rejection of a tag or label after `last`, or NULL. The first call passes NULL. */
 static const struct rejection *next_of(
@@ -15,27 +25,46 @@ static const struct rejection *next_of(
 {
 	const struct vip_table *t = d->intake.table;
 
-	for (size_t i = last ? (size_t)(last - t->rejections) + 1 : 0; t && i < t->n_rejections; i++)
-		if (task_id_is_service(t->rejections[i].task) && strcmp(t->rejections[i].key, key) == 0)
+	for (size_t i = last ? (size_t)(last - t->rejections) + 1 : 0; t && i < t->n_rejections;
+		i++)
+		if (task_id_is_service(t->rejections[i].task) &&
+			strcmp(t->rejections[i].key, key) == 0 &&
+			(!t->rejections[i].is_of_router || serves_traefik(d)))
 			return &t->rejections[i];
 	return nullptr;
 }
 
 /* Adds the object unless `seen` has it. */
-static void note_once(struct problems *to, struct problem *group, struct strset *seen, const char *object)
+static void note_once(
+	struct problems *to, struct problem *group, struct strset *seen, const char *object)
 {
 	if (strset_number(seen, object) == group->n_all)
 		problem_note(to, group, object);
 }
 
-/* The text is the first rejection's, without the origin in parentheses at its end. */
-static void add_first(struct problems *to, const struct problem *group, const struct rejection *first)
+/* Returns the length of the text without the origin in parentheses at its end. */
+static int without_origin(const char *text)
 {
-	const char *origin = strrchr(first->detail, '(');
-	struct problem *p = problem_add_group(to, group, "", "");
-	int n = origin && origin > first->detail ? (int)(origin - first->detail) - 1 : INT_MAX;
+	int n = (int)strlen(text), depth = 0;
 
-	p->text = arena_printf(to->arena, "%s: %.*s", problem_names(to, group), n, first->detail);
+	if (!str_ends_with(text, ")"))
+		return n;
+	do
+		depth += text[--n] == ')' ? 1 : text[n] == '(' ? -1 : 0;
+	while (depth && n > 1);
+	return n - 1;
+}
+
+static void add_first(
+	struct problems *to, const struct problem *group, const struct rejection *first)
+{
+	struct problem *p = problem_add_group(to, group, "", "");
+
+	p->text = arena_printf(
+		to->arena, "%s: %.*s", first->value, without_origin(first->detail), first->detail);
+	if (group->n_all > 1)
+		p->text = arena_printf(to->arena, "%zu names are affected (%s), such as %s",
+			group->n_all, problem_names(to, group), p->text);
 	p->evidence = arena_printf(to->arena, "service %s", first->task);
 	p->fix = problem_copy(to, first->fix) ?: p->fix;
 }
@@ -80,7 +109,8 @@ static void add_taken(const struct daemon *d, struct problems *to, const struct 
 	strset_done(&seen);
 	p = problem_add(to, first->taken, "%.*s, so it leaves out %s",
 		(int)strcspn(first->detail, ","), first->detail, problem_names(to, &services));
-	p->evidence = services.n_all > 5 ? arena_printf(to->arena, "%zu services", services.n_all) : nullptr;
+	p->evidence = services.n_all > 5 ? arena_printf(to->arena, "%zu services", services.n_all)
+					 : nullptr;
 }
 
 static void find_taken(const struct daemon *d, struct problems *to)
@@ -88,7 +118,8 @@ static void find_taken(const struct daemon *d, struct problems *to)
 	struct strset names;
 
 	strset_init(&names, to->arena);
-	for (const struct rejection *r = nullptr; names.n < TAKEN_MAX && (r = next_of(d, r, REJECT_KEY_TAG));) {
+	for (const struct rejection *r = nullptr;
+		names.n < TAKEN_MAX && (r = next_of(d, r, REJECT_KEY_TAG));) {
 		size_t before = names.n;
 
 		if (r->taken && strset_number(&names, r->taken) == before)

@@ -39,7 +39,8 @@ static void find_missed(const struct daemon *d, struct problems *to)
 			c.names[i], problem_names(to, &c.hosts[i]));
 
 		if (cause) {
-			p->evidence = arena_printf(to->arena, "service %s: %s", cause->task, cause->detail);
+			p->evidence = arena_printf(
+				to->arena, "service %s: %s", cause->task, cause->detail);
 			p->fix = problem_copy(to, cause->fix) ?: "correct its tags or labels";
 			continue;
 		}

@@ -61,9 +61,11 @@ static void find_degraded(const struct daemon *d, struct problems *to)
 }
 
 const struct problem_kind kinds_of_sites[] = {
-	{"site-down", "pools", SEVERITY_ERROR, PROBLEM_FAILS | PROBLEM_NO_EVENT | PROBLEM_ANYWHERE | PROBLEM_OF_SITES,
-		find_down, "a site is down", "vipctl why SITE"},
-	{"site-degraded", "pools", SEVERITY_WARNING, PROBLEM_NO_EVENT | PROBLEM_ANYWHERE | PROBLEM_OF_SITES,
-		find_degraded, "a site is degraded", "vipctl why SITE"},
+	{"site-down", "pools", SEVERITY_ERROR,
+		PROBLEM_FAILS | PROBLEM_NO_EVENT | PROBLEM_ANYWHERE | PROBLEM_OF_SITES, find_down,
+		"a site is down", "vipctl why SITE"},
+	{"site-degraded", "pools", SEVERITY_WARNING,
+		PROBLEM_NO_EVENT | PROBLEM_ANYWHERE | PROBLEM_OF_SITES, find_degraded,
+		"a site is degraded", "vipctl why SITE"},
 	{0},
 };

@@ -23,7 +23,8 @@ static void add_vips(struct problems *to, const struct vip_group *group, const s
 		return;
 	p->text = "";
 	for (enum verdict v = VERDICT_DOWN; v > VERDICT_OK; v--) {
-		const struct problem *some = v == VERDICT_UNSURE ? &t->unsure : &group->by_verdict[v];
+		const struct problem *some =
+			v == VERDICT_UNSURE ? &t->unsure : &group->by_verdict[v];
 
 		if (group->by_verdict[v].n_all)
 			p->text = arena_printf(to->arena, "%s%s%zu of %zu VIP%s %s %s: %s", p->text,

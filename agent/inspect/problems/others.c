@@ -28,7 +28,8 @@ static const char *fix_of_unknown(const char *why)
 	if (why == cut_off)
 		return "repair this node's network, or run vipctl doctor there";
 	if (why == dead || why == missed)
-		return "start that host, or repair its network; if it is gone for good: vipctl forget NODE";
+		return "start that host, or repair its network; if it is gone for good: vipctl "
+		       "forget NODE";
 	return "run vipctl doctor there";
 }
 
@@ -305,8 +306,8 @@ json_object *others_to_json(struct others *o)
 	for (size_t i = 0; i < o->n; i++)
 		json_object_array_add(list, shared_to_json(o, &o->list[i]));
 	for (const struct unknown_nodes *u = o->unknown; u && u < o->unknown + o->n_unknown; u++) {
-		json_object *entry = of_nodes(
-			o, &u->nodes, arena_printf(o->texts.arena, "not known, because %s", u->why));
+		json_object *entry = of_nodes(o, &u->nodes,
+			arena_printf(o->texts.arena, "not known, because %s", u->why));
 
 		put_string(entry, "fix", fix_of_unknown(u->why));
 		json_object_array_add(unknown, entry);

@@ -6,8 +6,8 @@
 
 static const struct problem_kind *const all_kinds[] = {kinds_of_link, kinds_of_routing,
 	kinds_of_shortages, kinds_of_dcos, kinds_of_primaries, kinds_of_vips, kinds_of_kernel,
-	kinds_of_sources, kinds_of_cluster, kinds_of_pools, kinds_of_sites, kinds_of_missed, kinds_of_labels,
-	kinds_of_node};
+	kinds_of_sources, kinds_of_cluster, kinds_of_pools, kinds_of_sites, kinds_of_missed,
+	kinds_of_labels, kinds_of_node};
 
 struct problems problems_make(const struct daemon *d)
 {

@@ -43,8 +43,9 @@ struct site_errors site_find_errors(const struct site_input *in, const struct si
 	FOR_ITEMS (item, beside)
 		if (str_equal(server_errors_read(item).backend, worst.backend))
 			n_errors += server_errors_read(item).n_errors;
-	text = arena_printf(in->texts, "%s (%s) gave 5xx for %" PRIu64 " of its %" PRIu64 " requests",
-		worst.host, worst.server, worst.n_errors, worst.n_answers);
+	text = arena_printf(in->texts,
+		"%s (%s) gave 5xx for %" PRIu64 " of its %" PRIu64 " requests", worst.host,
+		worst.server, worst.n_errors, worst.n_answers);
 	if (worst.n_of_backend >= n_errors)
 		text = arena_printf(in->texts, "%.*f %% errors in the last 5 min: %s",
 			n_errors * 100 < worst.n_of_backend ? 1 : 0,
@@ -54,8 +55,10 @@ struct site_errors site_find_errors(const struct site_input *in, const struct si
 
 static int compare_times(const void *a, const void *b)
 {
-	return COMPARE(json_object_get_double(json_object_object_get(*(json_object *const *)b, "seconds")),
-		json_object_get_double(json_object_object_get(*(json_object *const *)a, "seconds")));
+	return COMPARE(
+		json_object_get_double(json_object_object_get(*(json_object *const *)b, "seconds")),
+		json_object_get_double(
+			json_object_object_get(*(json_object *const *)a, "seconds")));
 }
 
 /* Keeps the longest time of each server. */
@@ -65,7 +68,8 @@ static void take_times(json_object *all, json_object *of_backend)
 		return;
 	json_object_object_foreach(of_backend, server, ms)
 	{
-		if (json_object_get_int64(ms) >= json_object_get_int64(json_object_object_get(all, server)))
+		if (json_object_get_int64(ms) >=
+			json_object_get_int64(json_object_object_get(all, server)))
 			json_object_object_add(all, server, json_object_get(ms));
 	}
 }

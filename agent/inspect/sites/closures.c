@@ -10,6 +10,7 @@
 #include "agent/ingress/vips.h"
 #include "agent/table/owners.h"
 #include "agent/table/task_id.h"
+#include "agent/traefik/traefik.h"
 #include "agent/traefik/traefik_rule.h"
 
 #define FIX_KEPT                                                                                   \
@@ -38,16 +39,18 @@ static void add(struct search *s, struct closure c)
 
 /* ---- routers ---- */
 
-static void add_router(struct search *s, const struct rejection *r, const char *host, bool is_mistake)
+static void add_router(
+	struct search *s, const struct rejection *r, const char *host, bool is_mistake)
 {
 	add(s, (struct closure){arena_strdup(s->arena, host),
 		       arena_printf(s->arena, "%s %s, %s: %s", task_id_noun(r->task), r->task,
 			       r->key, r->detail),
-		       arena_strdup(s->arena, str_or(r->fix, "correct the label")), .is_of_router = true,
-		       .is_mistake = is_mistake});
+		       arena_strdup(s->arena, str_or(r->fix, "correct the label")),
+		       .is_of_router = true, .is_mistake = is_mistake});
 }
 
-static bool lacks_route(const struct search *s, const struct rejection *r, const char *host, const char *path)
+static bool lacks_route(
+	const struct search *s, const struct rejection *r, const char *host, const char *path)
 {
 	const char *route = arena_printf(s->arena, "%s/%s", host, path);
 
@@ -91,6 +94,28 @@ static void look_at_service(struct search *s, const struct rejection *r)
 			       arena_strdup(s->arena, str_or(r->fix, "correct the label"))});
 }
 
+/* ---- services that have crashed ---- */
+
+/* Their middlewares are no longer known, so only their entry points say whether the pool has served them. */
+static void look_at_crashed(struct search *s, const struct idle_routers *i, unsigned int kinds)
+{
+	const char *text = strchrnul(i->crashed, ' ');
+	struct router r;
+
+	if (!(kinds &
+		    (str_starts_with(i->crashed, TRAEFIK_GROUP) ? VIPS_OF_TRAEFIK : VIPS_OF_HOST)))
+		return;
+	while (router_next(s->arena, &text, &r)) {
+		r.middlewares = "";
+		for (size_t k = 0; k < r.n_routes && !router_judge(&r, &s->pool->routers).fault;
+			k++)
+			add(s, (struct closure){arena_strndup(s->arena, r.routes[k],
+							strcspn(r.routes[k], "/")),
+				       arena_printf(s->arena, "service %s has crashed", i->task),
+				       "read its log, and start it again; or remove it"});
+	}
+}
+
 /* ---- applications that have gone ---- */
 
 static bool overlaps(const struct search *s, const struct wish *w, const char *route)
@@ -130,7 +155,8 @@ static void look_at_gone(struct search *s, const struct vip_owner *gone, const s
 }
 
 struct closures closures_find(struct arena *arena, const struct pool *p,
-	const struct vip_table *table, const struct left_out *left_out, const struct host_routes *routes)
+	const struct vip_table *table, const struct left_out *left_out,
+	const struct host_routes *routes)
 {
 	const struct vip_table *services = table && left_out->n ? table->pools : NULL;
 	AUTO_FREE char *prefix = xasprintf("%s" GRANT_MARK, p->name);
@@ -146,6 +172,9 @@ struct closures closures_find(struct arena *arena, const struct pool *p,
 			look_at_router(&s, &left_out->list[i]);
 	for (size_t i = 0; kinds & VIPS_OF_HOST && table && i < table->n_rejections; i++)
 		look_at_service(&s, &table->rejections[i]);
+	for (size_t i = 0; table && i < table->n_idle; i++)
+		if (table->idle[i].crashed)
+			look_at_crashed(&s, &table->idle[i], kinds);
 	return s.found;
 }
 

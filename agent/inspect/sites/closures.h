@@ -2,7 +2,7 @@
 #pragma once
 /*
  * A closure is a host name that labels ask for, and that vipd itself keeps visitors from. Either a router of Traefik
- * that is left out closes it, or its service is left out, or an application that has gone still keeps it. The module is pure.
+ * that is left out closes it, or its service is left out or has crashed, or an application that has gone still keeps it. The module is pure.
  */
 #include "agent/ingress/vips.h"
 #include "agent/inspect/left_out.h"

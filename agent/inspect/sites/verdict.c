@@ -356,7 +356,8 @@ static struct fault check_closure(const struct site_input *in, const struct site
 
 static struct fault check_errors(const struct site_input *in, struct site_errors errors)
 {
-	struct fault f = {VERDICT_DEGRADED, errors.text, "read that server's log; vipctl drain takes it out"};
+	struct fault f = {
+		VERDICT_DEGRADED, errors.text, "read that server's log; vipctl drain takes it out"};
 	struct ip_addr address;
 	uint16_t port;
 
@@ -370,8 +371,8 @@ static struct fault check_errors(const struct site_input *in, struct site_errors
 struct site_standing site_judge(const struct site_input *in, const struct site *site)
 {
 	const struct site_errors errors = site_find_errors(in, site);
-	const struct fault f =
-		worse_of(worse_of(check_closure(in, site), check_site(in, site)), check_errors(in, errors));
+	const struct fault f = worse_of(
+		worse_of(check_closure(in, site), check_site(in, site)), check_errors(in, errors));
 
 	return (struct site_standing){
 		in->pool->pool, site, f.verdict, f.text, f.fix, f.culprits, errors.text};

@@ -53,7 +53,8 @@ void top_filter_init(struct top_filter *f, const char *text, const struct daemon
 		return;
 	site = sites_find(d->sites, NULL, text);
 	f->site = site ? site->site : NULL;
-	f->is_part_of_address = !f->port && f->query.address.family == AF_UNSPEC && strpbrk(text, ".:");
+	f->is_part_of_address =
+		!f->port && f->query.address.family == AF_UNSPEC && strpbrk(text, ".:");
 	may_be_part = !f->port && f->query.address.family == AF_UNSPEC;
 	for (size_t i = 0; may_be_part && table && i < table->n_vips; i++)
 		may_be_part = !query_is_vip(&f->query, &table->vips[i]);
@@ -80,7 +81,8 @@ static bool has_backend(const struct top_filter *f, const struct vip_backend *b)
 		return f->port == b->port || addresses_have(f->hosts, f->n_hosts, &b->agent);
 	return addresses_have(f->hosts, f->n_hosts, &b->agent) ||
 	       (project && strcasestr(project, f->query.text)) ||
-	       (f->is_part_of_address && strcasestr(endpoint_format(&b->address, b->port, endpoint), f->query.text));
+	       (f->is_part_of_address &&
+		       strcasestr(endpoint_format(&b->address, b->port, endpoint), f->query.text));
 }
 
 bool top_filter_has(const struct top_filter *f, const struct vip *vip)

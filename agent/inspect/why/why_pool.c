@@ -30,7 +30,8 @@ static void check_server_errors(
 		AUTO_FREE char *text = server_errors_say(&e, node);
 
 		if (str_equal(e.backend, backend))
-			findings_add(steps, server_errors_are_many(&e) ? SEVERITY_WARNING : SEVERITY_NOTE, NULL,
+			findings_add(steps,
+				server_errors_are_many(&e) ? SEVERITY_WARNING : SEVERITY_NOTE, NULL,
 				"read that server's log, and HAProxy's: journalctl -u vipd-ingress",
 				"%s", text);
 	}
@@ -55,10 +56,12 @@ static void check_times(struct findings *steps, const struct pool_question *q,
 
 		if (n < TIMES_SHOWN && endpoint_parse(server, &address, &port) == 0)
 			fprintf(out, "%s%s %d ms", n++ ? ", " : "",
-				liveness_name(q->hosts, &address, port, host), json_object_get_int(ms));
+				liveness_name(q->hosts, &address, port, host),
+				json_object_get_int(ms));
 	}
 	fclose(out);
-	findings_add(steps, SEVERITY_OK, NULL, NULL, "recent answer times, by HAProxy on %s: %s", node, text);
+	findings_add(steps, SEVERITY_NOTE, NULL, NULL, "recent answer times, by HAProxy on %s: %s",
+		node, text);
 }
 
 static void check_instance(struct findings *steps, const struct pool_question *q,

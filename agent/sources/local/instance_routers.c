@@ -97,8 +97,8 @@ struct group {
 	uint16_t port;
 	bool is_of_vip;
 	const char *routers, *routes;
-	/* The routers' entry points, guards, TLS and priorities. Containers that differ in these must not share a VIP.
-	 * Two releases that differ only in headers or redirects do. */
+	/* The routers' entry points, middlewares, TLS and priorities. Containers that differ in these must not share a
+	 * VIP. */
 	const char *conditions;
 };
 
@@ -109,9 +109,9 @@ static void join(struct arena *arena, struct group *g, const struct traefik_rout
 	g->routers = router_format(arena, g->routers, router);
 	for (size_t k = 0; k < router->n_routes; k++)
 		g->routes = arena_printf(arena, "%s %s", g->routes, router->routes[k]);
-	if (*router->entry_points || *t->guards || router->tls)
+	if (*router->entry_points || *router->middlewares || router->tls)
 		g->conditions = arena_printf(arena, "%s %s;%s;%d", g->conditions,
-			router->entry_points, t->guards, router->tls);
+			router->entry_points, router->middlewares, router->tls);
 	if (t->has_priority)
 		g->conditions = arena_printf(arena, "%s %" PRId64, g->conditions, router->priority);
 }

@@ -46,7 +46,8 @@ struct request {
 	bool unusable;
 	char *project; /* The container's project in Compose, or NULL. */
 	char *joins;   /* The value of the tag vipd.project, or NULL. */
-	const char *middlewares; /* The instance's next entry in the node's list takes these along. */
+	const char
+		*middlewares; /* The instance's next entry in the node's list takes these along. */
 };
 
 /* ---- texts ---- */
@@ -295,7 +296,8 @@ static const char *take_own(struct request *q, const char *key, const char *valu
 	if (option)
 		return options_set(&q->options, option, value);
 	keys = options_keys(false, "");
-	return arena_printf(q->r->arena, "is not known (there are vip, port, protocol, %s)", keys);
+	return arena_printf(
+		q->r->arena, "is not known (there are vip, port, protocol, project, %s)", keys);
 }
 
 static const char *first_name(const struct request *q)
@@ -570,7 +572,8 @@ bool tags_ask(const struct tagged *i)
 {
 	for (size_t k = 0; k < i->n_tags; k++)
 		if (strncmp(i->tags[k].key, PREFIX, strlen(PREFIX)) == 0 ||
-			traefik_is_of_router(i->tags[k].key) || traefik_is_of_middleware(i->tags[k].key))
+			traefik_is_of_router(i->tags[k].key) ||
+			traefik_is_of_middleware(i->tags[k].key))
 			return true;
 	return false;
 }

@@ -63,7 +63,8 @@ static struct rejection describe(
 		.key = o->owner ? key : "vip",
 		.value = o->vip,
 		.fix = fix,
-		.routes = o->state == OFFERED_MISTAKEN ? o->routes : NULL};
+		.routes = o->state == OFFERED_MISTAKEN ? o->routes : NULL,
+		.is_of_router = o->routers};
 }
 
 static void reject(struct maker *g, const char *task, const struct offered *o, const char *why,
@@ -201,15 +202,19 @@ static bool may_have_host(
 	const char *what = claims_name_host(route, g->to->scratch), *host = what + 2;
 	const struct holder *h = holders_find(g->holders, what);
 	enum allow_verdict verdict = offers_ask(g->to, by, host, NULL);
-	const char *rule = strcmp(host, ROUTER_ALL_HOSTS) == 0
-				   ? allow_rule_against(g->to->basis->allow,
-					     &(struct allow_claimant){g->zone, "", by->task, o->owner}, g->zone)
-				   : NULL;
+	const char *rule =
+		strcmp(host, ROUTER_ALL_HOSTS) == 0
+			? allow_rule_against(g->to->basis->allow,
+				  &(struct allow_claimant){g->zone, "", by->task, o->owner},
+				  g->zone)
+			: NULL;
 
 	if (rule) {
 		reject(g, by->task, o,
 			arena_printf(g->to->scratch,
-				"a router without a host could take a name that " REJECT_RESERVED " (%s)", rule),
+				"a router without a host could take a name that " REJECT_RESERVED
+				" (%s)",
+				rule),
 			"add Host(`NAME`) to its rule");
 		return false;
 	}
@@ -225,12 +230,17 @@ static bool may_have_host(
 	return false;
 }
 
+static const char *routes_of(const struct maker *g, const struct offered *o)
+{
+	return o->routers ? arena_printf(g->to->scratch, TRAEFIK_GROUP " %s", o->routers)
+			  : o->routes;
+}
+
 /* Returns a service's routes or Traefik routers, without the host names that its owner may not use. Returns NULL if no
  * route is left. */
 static const char *grant_routes(struct maker *g, const struct offerer *by, const struct offered *o)
 {
-	const char *all = o->routers ? arena_printf(g->to->scratch, TRAEFIK_GROUP " %s", o->routers)
-				     : o->routes;
+	const char *all = routes_of(g, o);
 	char *granted = arena_alloc(g->to->scratch, strlen(all) + 1);
 
 	strncat(granted, all, strcspn(all, " "));
@@ -241,13 +251,15 @@ static const char *grant_routes(struct maker *g, const struct offerer *by, const
 }
 
 static void add_idle(struct maker *g, const char *task, const char *owner, const char *text,
-	const char *middlewares)
+	const char *middlewares, const char *crashed)
 {
 	struct arena *arena = g->to->arena;
 
-	offers_add_idle(g->to, &(struct idle_routers){task, arena_printf(arena, "%s/%s", g->zone, owner),
-				       arena_strdup(arena, text),
-				       middlewares ? arena_strdup(arena, middlewares) : NULL});
+	offers_add_idle(
+		g->to, &(struct idle_routers){task, arena_printf(arena, "%s/%s", g->zone, owner),
+			       arena_strdup(arena, text),
+			       middlewares ? arena_strdup(arena, middlewares) : NULL,
+			       crashed ? arena_strdup(arena, crashed) : NULL});
 }
 
 /* Notes the host names of owners whose sites are down, so that no router without a host takes them. */
@@ -258,18 +270,22 @@ static void add_absent_hosts(struct maker *g)
 
 	for (const struct claim *c = l->claims; c && c < l->claims + l->n_claims; c++)
 		if (c->ended && str_starts_with(c->what, "//"))
-			add_idle(g, "", c->owner, arena_printf(scratch, "%s/", c->what + 2), NULL);
+			add_idle(g, "", c->owner, arena_printf(scratch, "%s/", c->what + 2), NULL,
+				NULL);
 	for (const struct offered *o = l->list; o && o < l->list + l->n; o++)
-		for (const char *route = NULL; o->owner &&
-					       (o->state == OFFERED_CRASHED || (o->state == OFFERED_MISTAKEN && o->routes)) &&
-					       (route = offered_next_route(o, route));)
-			add_idle(g, "", o->owner, arena_strndup(scratch, route, strcspn(route, "/") + 1), NULL);
+		for (const char *route = NULL;
+			o->owner &&
+			(o->state == OFFERED_CRASHED ||
+				(o->state == OFFERED_MISTAKEN && o->routes)) &&
+			(route = offered_next_route(o, route));)
+			add_idle(g, "", o->owner,
+				arena_strndup(scratch, route, strcspn(route, "/") + 1), NULL, NULL);
 }
 
 static void add_mistake(struct maker *g, const char *task, const struct offered *o)
 {
 	if (o->routers && o->owner)
-		add_idle(g, task, o->owner, o->routers, NULL);
+		add_idle(g, task, o->owner, o->routers, NULL, NULL);
 	else
 		reject(g, task, o,
 			arena_printf(g->to->scratch, "%s (%s)",
@@ -368,13 +384,15 @@ static void add_service(struct maker *g, const struct offering_node *from, const
 			sizeof(node->address))};
 
 	if (o->middlewares && o->owner && !notes.crashed)
-		add_idle(g, task, o->owner, "", o->middlewares);
+		add_idle(g, task, o->owner, "", o->middlewares, NULL);
 	if (o->state == OFFERED_MISTAKEN) {
 		add_mistake(g, task, o);
 		return;
 	}
 	if (notes.crashed && holders_hide_crashed(g->holders, o, g->to->scratch))
 		return;
+	if (notes.crashed && o->owner && (o->routers || o->routes))
+		add_idle(g, task, o->owner, "", NULL, routes_of(g, o));
 	if (vip_label_parse(o->vip, &label, &error) < 0 ||
 		(!label.address.family && vip_label_name(o->vip, label.n_name, g->zone, name,
 						  sizeof(name), &error) < 0)) {

@@ -325,7 +325,8 @@ static void add_labels(json_object *document, const struct exposure *x)
 		json_object_object_add(
 			document, "haproxyGroups", json_tokener_parse("[\"external\"]"));
 	if (x->label_version)
-		json_object_object_add(document, POOL_LABEL_KEY, json_object_new_int(x->label_version));
+		json_object_object_add(
+			document, POOL_LABEL_KEY, json_object_new_int(x->label_version));
 	put_text(document, "haproxyPorts", x->ports);
 	if (x->shared_hosts)
 		json_object_object_add(

@@ -274,7 +274,8 @@ static void tell_warnings(const struct kept_offer *k, json_object *report)
 		tell_lines("warning: the hosts of %s now disagree about %s; give all the same",
 			k->vip, get_text(report, "disputed", "?"));
 	FOR_ITEMS (text, get(report, "displaces"))
-		tell_lines("warning: %s; they get no clients while this offer lasts",
+		tell_lines("warning: %s; they get no clients while this offer lasts. To undo it, "
+			   "withdraw the offer",
 			json_object_get_string(text));
 }
 
