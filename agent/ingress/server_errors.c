@@ -61,10 +61,25 @@ static uint64_t count_answers(const struct backend_statistics *b)
 	return n;
 }
 
-static json_object *describe(
-	const struct listed *e, const struct vip_table *table, const struct liveness *hosts)
+static bool is_lowered(
+	const struct slots *lowered, const char *pool, const struct server_statistics *s)
+{
+	for (size_t i = 0; lowered && i < lowered->n; i++) {
+		const struct slot_group *g = &lowered->groups[i];
+		const struct slot *slot = slot_group_find(g, &(struct slot){s->address, s->port});
+
+		if (slot && slot->has_errors && str_starts_with(g->name, pool) &&
+			g->name[strlen(pool)] == '.')
+			return true;
+	}
+	return false;
+}
+
+static json_object *describe(const struct listed *e, const struct slots *lowered,
+	const struct vip_table *table, const struct liveness *hosts)
 {
 	const struct server_statistics *s = e->server;
+	bool has_less = is_lowered(lowered, e->backend->pool, s);
 	char endpoint[ENDPOINT_STRLEN], host[HOST_STRLEN];
 
 	return server_errors_write(&(struct server_errors){.backend = e->backend->backend,
@@ -73,7 +88,8 @@ static json_object *describe(
 		.n_errors = s->answers.sum.n_5xx,
 		.n_answers = s->answers.sum.n_all,
 		.n_of_backend = count_answers(e->backend),
-		.fails_alone = fails_alone(e)});
+		.fails_alone = has_less || fails_alone(e),
+		.is_lowered = has_less});
 }
 
 static bool has_errors(const struct answer_window *w)
@@ -108,14 +124,14 @@ static struct listed *find(const struct statistics *statistics, const char *pool
 }
 
 json_object *server_errors_find(const struct statistics *statistics, const char *pool,
-	const struct vip_table *table, const struct liveness *hosts)
+	const struct slots *lowered, const struct vip_table *table, const struct liveness *hosts)
 {
 	size_t n;
 	AUTO_FREE struct listed *found = find(statistics, pool, has_errors, compare_errors, &n);
 	json_object *list = n ? json_object_new_array() : NULL;
 
 	for (size_t i = 0; i < n && i < LISTED_MAX; i++)
-		json_object_array_add(list, describe(&found[i], table, hosts));
+		json_object_array_add(list, describe(&found[i], lowered, table, hosts));
 	return list;
 }
 

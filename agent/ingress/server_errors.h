@@ -8,9 +8,9 @@
 #include "agent/ingress/haproxy/statistics.h"
 #include "agent/table/vip_table.h"
 
-/* Returns the list for pool_report.server_errors, with the most errors first, or NULL if it would be empty. `table` may
- * be NULL. The caller releases the list. */
+/* Returns the list for pool_report.server_errors, with the most errors first, or NULL if it would be empty. `lowered` (balancer_slowed())
+ * and `table` may be NULL. The caller releases the list. */
 json_object *server_errors_find(const struct statistics *statistics, const char *pool,
-	const struct vip_table *table, const struct liveness *hosts);
+	const struct slots *lowered, const struct vip_table *table, const struct liveness *hosts);
 /* The same for pool_report.answer_times. */
 json_object *server_times_find(const struct statistics *statistics, const char *pool);

@@ -20,13 +20,14 @@ def serve(node, port, status=200, seconds=0):
     class App(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             time.sleep(seconds)
-            self.send_response(status)
+            self.send_response(self.server.status)
             self.end_headers()
 
         def log_message(self, *_):
             pass
     with inside(node.netns):
         server = http.server.ThreadingHTTPServer((node.address, port), App)
+    server.status = status
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return server
 

@@ -15,7 +15,7 @@ static struct guard_server site[2], *const suspect = &site[0], *const peer = &si
 static int begin(void **state)
 {
 	*suspect = *peer = (struct guard_server){.is_up = true, .share = 1};
-	(void)guard_judge(site, 2);
+	(void)guard_judge(site, 2, true);
 	return 0;
 }
 
@@ -23,7 +23,7 @@ static int begin(void **state)
 static int after(int n_readings)
 {
 	while (n_readings-- > 0)
-		(void)guard_judge(site, 2);
+		(void)guard_judge(site, 2, true);
 	return (int)(100 * guard_factor(suspect));
 }
 
@@ -48,9 +48,9 @@ static void test_a_queue_lowers_the_weight_until_it_is_gone(void **state)
 	suspect->reading.n_open = 0;
 	assert_in_range(after(8), 10, 30);
 	assert_int_equal(after(8), 100);
-	assert_true(guard_judge(site, 2));
+	assert_true(guard_judge(site, 2, true));
 	assert_int_equal(after(10), 100);
-	assert_false(guard_judge(site, 2));
+	assert_false(guard_judge(site, 2, true));
 }
 
 static void test_answered_streams_are_no_queue(void **state)

@@ -141,7 +141,7 @@ static void end_second(struct public_node *node, const struct situation *s, int 
 		node->servers[i].reading.n_open -= node->n_ending[second][i];
 		node->servers[i].reading.n_good += node->n_ending[second][i];
 	}
-	(void)guard_judge(node->servers, (size_t)s->n_servers);
+	(void)guard_judge(node->servers, (size_t)s->n_servers, true);
 }
 
 static double percentile(const struct world *w, size_t percent)

@@ -6,11 +6,8 @@
 
 #include "agent/base/util.h"
 
-/* A slow server has RATIO times its peers' busy requests, plus a margin for chance. The margin is MARGIN requests, plus
- * DEVIATIONS standard deviations of the peers' open requests. */
+/* A slow server has RATIO times its peers' busy requests, plus a margin for chance. */
 #define RATIO 3
-#define MARGIN 4
-#define DEVIATIONS 3
 /* A server is marked after this many slow readings in a row, so that a short pause has no effect. */
 #define STRIKES 3
 /* A mark ends after this many readings at full weight. */
@@ -21,8 +18,6 @@
 #define RECOVERY 0.25
 /* One reading at most halves a weight. A deeper cut after a mere hiccup would overload the peers for many seconds. */
 #define STEP_MIN 0.5
-/* A slow server keeps this part of its weight, so that its recovery shows. */
-#define FACTOR_MIN (1.0 / 32)
 
 /* ---- one server's readings ---- */
 
@@ -108,7 +103,7 @@ static double median_of_peers(const struct figure *sorted, size_t n, const struc
 
 static void watch_unmarked(struct guard_memory *m, double peers_busy, double peers_open)
 {
-	double margin = MARGIN + DEVIATIONS * sqrt(peers_open);
+	double margin = GUARD_MARGIN + GUARD_DEVIATIONS * sqrt(peers_open);
 	double limit = RATIO * peers_busy + margin;
 	bool is_slow = m->n_queued > limit && (double)m->last.n_open > peers_open + margin;
 
@@ -138,7 +133,7 @@ static void steer_marked(struct guard_memory *m, double peers_busy)
 		return;
 	}
 	m->factor *= MAX(STEP_MIN, (peers_busy + 1 + RECOVERY) / (m->n_queued + 1));
-	m->factor = MAX(FACTOR_MIN, MIN(m->factor, 1));
+	m->factor = MAX(GUARD_FACTOR_MIN, MIN(m->factor, 1));
 	m->marked_for = m->factor < 1 ? CALM : m->marked_for - 1;
 }
 
@@ -168,9 +163,9 @@ static void compare_servers(struct guard_server *servers, size_t n)
 	}
 }
 
-bool guard_judge(struct guard_server *servers, size_t n)
+enum guard_need guard_judge(struct guard_server *servers, size_t n, bool judges_speed)
 {
-	bool has_newcomer = false, is_active = false;
+	bool has_newcomer = false, is_active = false, has_errors;
 
 	for (size_t i = 0; i < n; i++)
 		has_newcomer |= servers[i].is_up && !servers[i].memory.n_samples;
@@ -186,11 +181,13 @@ bool guard_judge(struct guard_server *servers, size_t n)
 		if (s->is_up)
 			take_reading(m, &s->reading);
 	}
-	compare_servers(servers, n);
-	return is_active;
+	has_errors = guard_errors_judge(servers, n);
+	if (judges_speed)
+		compare_servers(servers, n);
+	return has_errors ? GUARD_URGENT : is_active ? GUARD_BUSY : GUARD_IDLE;
 }
 
 double guard_factor(const struct guard_server *s)
 {
-	return s->memory.marked_for ? s->memory.factor : 1;
+	return MIN(s->memory.marked_for ? s->memory.factor : 1, guard_errors_factor(&s->errors));
 }

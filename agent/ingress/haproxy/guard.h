@@ -2,7 +2,8 @@
 #pragma once
 /*
  * The guard of one site. HAProxy takes a site's servers in turn, so a slow server would get a queue without end. The
- * guard finds such a server in HAProxy's counters, and says which part of its weight it keeps. The module is pure.
+ * guard finds such a server in HAProxy's counters, and says which part of its weight it keeps. It does the same for a
+ * server that answers errors (guard_errors.h). The module is pure.
  *
  * A server's busy requests are the open ones above their recent minimum, which leaves idle streams out. Its peers are
  * the servers that have at least its weight, that are not lowered themselves, and that do not mostly answer errors.
@@ -26,6 +27,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "agent/ingress/haproxy/guard_errors.h"
+
+/* A lowered server keeps this part of its weight, so that its recovery shows. */
+#define GUARD_FACTOR_MIN (1.0 / 32)
+/* The margin for chance in a queue: so many requests, plus so many standard deviations of the open ones. */
+#define GUARD_MARGIN 4
+#define GUARD_DEVIATIONS 3
 /* Requests that stay open for this many readings count as idle. */
 #define GUARD_WINDOW 30
 
@@ -35,6 +43,7 @@ struct guard_reading {
 	uint64_t n_requests;
 	/* An answer counts when its headers arrive. The bad ones are 4xx, 5xx and failed connections. */
 	uint64_t n_good, n_bad;
+	uint64_t n_answers, n_5xx;
 };
 
 /* Only guard.c uses these fields. */
@@ -61,10 +70,14 @@ struct guard_server {
 	unsigned int share; /* The user has given the server this weight, which is at least 1. */
 	struct guard_reading reading;
 	struct guard_memory memory;
+	struct guard_errors errors;
 };
 
-/* Takes one reading of all servers of a site. Returns whether the next one is due in a second, because the site has
- * requests or a marked server. */
-bool guard_judge(struct guard_server *servers, size_t n);
+/* A busy site has requests or a marked server. An urgent one has errors, too. */
+enum guard_need { GUARD_IDLE, GUARD_BUSY, GUARD_URGENT };
+
+/* Takes one reading of all servers of a site, and returns how much it needs the next one in a second. Without
+ * `judges_speed`, only errors lower a weight. */
+enum guard_need guard_judge(struct guard_server *servers, size_t n, bool judges_speed);
 /* Returns the part of its weight that the server keeps, from 1/32 to 1. */
 double guard_factor(const struct guard_server *s);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Connects a guard (guard.h) for each site of `vipctl expose` with this node's HAProxy.
+ * Connects a guard (guard.h) for each site of `vipctl expose`, and for each application with labels, with this
+ * node's HAProxy. An application is guarded only against errors.
  *
  * Only the thread that runs the jobs (job.h) uses this module, and it reads HAProxy between two jobs. Both a job and a
  * reading get their weights from slots_plan_weights(), with the same factors, so neither undoes the other's work.
@@ -12,6 +13,7 @@
 struct site_guards;
 
 struct site_guards *site_guards_new(void);
+/* Gives the servers with errors their weights back. */
 void site_guards_free(struct site_guards *g);
 
 /* Takes the sites of these pools with their servers, and sets `slow_factor` for the slow ones in `tasks`. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 #pragma once
 /*
- * Keeps the option `weight` of the sites' servers for the next vipd, which may know these servers only from HAProxy.
+ * Keeps the option `weight` of the servers of sites and applications for the next vipd, which may know these servers only from HAProxy.
  * HAProxy's own weights do not tell that option, because a guard (guard.h) may have changed them.
  *
  * The file has a line "GROUP ENDPOINT SHARE" for each server with the option. It is in the folder of HAProxy's

@@ -177,7 +177,7 @@ struct server_errors server_errors_read(json_object *json)
 		json_object_get_uint64(read_member(json, "errors", json_type_int)),
 		json_object_get_uint64(read_member(json, "answers", json_type_int)),
 		json_object_get_uint64(read_member(json, "of_backend", json_type_int)),
-		read_flag(json, "fails_alone")};
+		read_flag(json, "fails_alone"), read_flag(json, "lowered")};
 }
 
 bool server_errors_are_many(const struct server_errors *e)
@@ -344,8 +344,9 @@ char *pool_report_outage(const struct pool_report *p, const char *node)
 char *server_errors_say(const struct server_errors *e, const char *node)
 {
 	return xasprintf("%s (%s) gave 5xx for %" PRIu64 " of %" PRIu64
-			 " requests to %s in the last 5 min, by HAProxy on %s",
-		e->host, e->server, e->n_errors, e->n_answers, e->backend, node);
+			 " requests to %s in the last 5 min, by HAProxy on %s%s",
+		e->host, e->server, e->n_errors, e->n_answers, e->backend, node,
+		e->is_lowered ? SERVER_ERRORS_LOWERED : "");
 }
 
 bool site_certificate_is_valid(const struct site_certificate *c)
@@ -501,6 +502,7 @@ json_object *server_errors_write(const struct server_errors *e)
 	if (e->n_of_backend)
 		json_object_object_add(o, "of_backend", json_object_new_uint64(e->n_of_backend));
 	write_flag(o, "fails_alone", e->fails_alone);
+	write_flag(o, "lowered", e->is_lowered);
 	return o;
 }
 

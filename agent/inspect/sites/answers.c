@@ -44,8 +44,9 @@ struct site_errors site_find_errors(const struct site_input *in, const struct si
 		if (str_equal(server_errors_read(item).backend, worst.backend))
 			n_errors += server_errors_read(item).n_errors;
 	text = arena_printf(in->texts,
-		"%s (%s) gave 5xx for %" PRIu64 " of its %" PRIu64 " requests", worst.host,
-		worst.server, worst.n_errors, worst.n_answers);
+		"%s (%s) gave 5xx for %" PRIu64 " of its %" PRIu64 " requests%s", worst.host,
+		worst.server, worst.n_errors, worst.n_answers,
+		worst.is_lowered ? SERVER_ERRORS_LOWERED : "");
 	if (worst.n_of_backend >= n_errors)
 		text = arena_printf(in->texts, "%.*f %% errors in the last 5 min: %s",
 			n_errors * 100 < worst.n_of_backend ? 1 : 0,

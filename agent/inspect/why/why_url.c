@@ -531,7 +531,7 @@ static void check_slow_servers(struct walk *w, const struct place *p, const stru
 	for (size_t i = 0; site && i < site->n; i++) {
 		const struct slot *s = &site->slots[i];
 
-		if (s->slow_factor > 0)
+		if (s->slow_factor > 0 && !s->has_errors)
 			step(w, SEVERITY_NOTE, NULL,
 				"%s gets fewer requests from this node because it is slow: it has %d %% of its weight",
 				endpoint_format(&s->address, s->port, endpoint), (int)(100 * s->slow_factor));
