@@ -60,7 +60,9 @@ static int look_twice(struct audit *a, struct kernel *kernel)
 		return r;
 	}
 	r = look(a, kernel, &a->plan);
-	audit_keep_confirmed(&a->plan, &first);
+	if (a->plan.n_steps != first.n_steps ||
+		memcmp(a->plan.steps, first.steps, first.n_steps * sizeof(*first.steps)) != 0)
+		audit_keep_confirmed(&a->plan, &first);
 	plan_done(&first);
 	return r;
 }

@@ -57,6 +57,9 @@
 /* After a repair, lost services begin no audit for this many times its duration. So if a program keeps deleting
  * them, the additional repairs take at most a tenth of the time. */
 #define REPAIR_REST 9
+/* The counters of so many destinations are read too rarely to notice "ipvsadm -C". So one service is looked up this often. */
+#define GLANCE_FROM 5000
+#define GLANCE (250 * NSEC_PER_MSEC)
 
 /* An audit or a reading that is under way. */
 struct audit_job {
@@ -109,7 +112,7 @@ struct reconcile {
 	nsec_t retry_delay; /* of the next retry */
 	nsec_t lost_at;     /* When the reading that led to `lost` was begun. */
 	nsec_t rests_until; /* Before this time, reconcile_check_services() does nothing. */
-	sd_event_source *portions, *retry;
+	sd_event_source *portions, *retry, *glance;
 };
 
 const struct reconcile_stats *reconcile_stats(const struct reconcile *r)
@@ -366,6 +369,8 @@ static void settle(struct reconcile *r)
 	if (!r->stats.n_failing)
 		*r->stats.failing = '\0';
 	arm_retry(r);
+	if (r->auditor && !timer_is_on(r->glance))
+		timer_at(r->glance, now_ns() + GLANCE);
 	if (r->stats.n_failing && !r->failing)
 		log_error("kernel: %zu steps failed; trying again, at growing intervals up to %d s",
 			r->stats.n_failing, (int)(RETRY_MAX / NSEC_PER_SEC));
@@ -826,6 +831,24 @@ void reconcile_check_services(struct reconcile *r, const struct traffic_table *c
 		reconcile_audit(r);
 }
 
+static int on_glance(sd_event_source *s, uint64_t usec, void *userdata)
+{
+	struct reconcile *r = userdata;
+	struct kernel_state *there = NULL;
+	size_t n_destinations, i = 0;
+
+	if (r->stats.busy || !reconcile_count_owned(r, &n_destinations) || n_destinations < GLANCE_FROM)
+		return 0; /* Settling arms it anew. */
+	while (!kernel_state_owns(r->have, r->have->services[i]))
+		i++;
+	if (now_ns() >= r->rests_until &&
+		kernel_read_services(r->kernel, &r->have->services[i]->key, 1, &there) >= 0 && !there->n_services)
+		reconcile_audit(r);
+	kernel_state_free(there);
+	timer_at(r->glance, now_ns() + GLANCE);
+	return 0;
+}
+
 int reconcile_observe(struct reconcile *r, const struct service_key *keys, size_t n_keys)
 {
 	struct kernel_state *fresh;
@@ -965,6 +988,7 @@ int reconcile_new(sd_event *loop, const struct kernel_options *kernel, uint64_t 
 	r->handler = *handler;
 	r->portion = 256;
 	r->retry = loop_timer(loop, on_retry, r);
+	r->glance = loop_timer(loop, on_glance, r);
 	r->retry_delay = RETRY_MIN;
 	n = kernel_open(kernel, &r->kernel, ret_what);
 	if (n >= 0) {
@@ -993,6 +1017,7 @@ struct reconcile *reconcile_free(struct reconcile *r)
 	cutter_free(r->cutter);
 	sd_event_source_disable_unref(r->portions);
 	sd_event_source_disable_unref(r->retry);
+	sd_event_source_disable_unref(r->glance);
 	plan_done(&r->plan);
 	kernel_state_free(r->have);
 	kernel_state_free(r->lost);

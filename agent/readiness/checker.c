@@ -17,6 +17,8 @@
 #define PROBED_ALWAYS 100
 /* With the overlay, most nodes report their own backends soon after a start. Only the others are probed. */
 #define PROBE_AFTER (2 * NSEC_PER_SEC)
+/* While some are probed already, a new one likely has no vipd either. The choice then waits this long for each backend. */
+#define PROBE_AFTER_EACH (20 * NSEC_PER_USEC)
 
 /* Ports of this node that are checked. The report has room for so many, even if each has its own IPv6 address. */
 #define WATCHED_MAX 1800
@@ -654,9 +656,10 @@ static int on_probe_time(sd_event_source *s, uint64_t usec, void *userdata)
 static void choose_soon(struct checker *c)
 {
 	bool alone = cluster_off(c->cluster);
+	nsec_t after = c->untold.n ? MIN(c->n_backends * PROBE_AFTER_EACH, PROBE_AFTER) : PROBE_AFTER;
 
 	if (alone || !timer_is_on(c->probe))
-		timer_at(c->probe, now_ns() + (alone ? 0 : PROBE_AFTER));
+		timer_at(c->probe, now_ns() + (alone ? 0 : after));
 }
 
 static bool is_used(const struct service *svc)

@@ -142,6 +142,7 @@ def replace(cluster, client, ways):
         report = loads[way].stop()
         print(f"{way.name:14} {REPLACEMENTS} tasks replaced: all tasks answer {1e3 * statistics.median(took[way]):.0f} ms after "
               f"the new one listens; {report['failures']['total']} of {report['requests']['sent']} requests failed")
+    guest.verdict("the pool uses a new task after", 1e3 * statistics.median(took[ways[0]]), 300, " ms", at_least=False)
 
 
 def main():

@@ -122,6 +122,7 @@ def main():
         status = vipd.wait(in_step)
         print(f"first start: {time.monotonic() - vipd.began:.2f} s from exec to the last acknowledgement, "
               f"{status['kernel']['steps']} commands, longest hold of the loop {status['kernel']['longest_hold']} s")
+        at_first = status["kernel"]["last_duration"]
         resident, peak = vipd.memory()
         print(f"memory: {resident / 1e6:.1f} MB resident, {resident / objects:.0f} bytes for each of {objects} services "
               f"and destinations; {peak / 1e6:.1f} MB at most")
@@ -144,13 +145,16 @@ def main():
                   f"{status['kernel']['last_duration']} s from when the document was opened to the kernel")
         print(f"longest hold of the loop: {status['kernel']['longest_hold']} s", flush=True)
 
+        time.sleep(3)
+        repairs = vipd.status()["kernel"]["repairs"]
         subprocess.run(["ipvsadm", "-C"], check=True)
-        began = time.monotonic()
-        while count_destinations() < VIPS * BACKENDS:
-            if time.monotonic() - began > 200:
-                sys.exit("bench_vipd.py: not repaired")
-            time.sleep(1)
-        guest.verdict("ipvsadm -C of it all is repaired after", time.monotonic() - began, 30, " s", at_least=False)
+        vipd.began = time.monotonic()
+        status = vipd.wait(lambda s: s["kernel"]["repairs"] >= repairs + objects and s["kernel"]["in_sync"], 200)
+        seconds = time.monotonic() - vipd.began
+        assert count_destinations() == VIPS * BACKENDS
+        guest.verdict("ipvsadm -C of it all is repaired after", seconds, 1.5, " s", at_least=False)
+        print(f"of that, the commands: {status['kernel']['last_duration']} s; "
+              f"programming the empty kernel took {at_first} s")
         print(f"longest hold of the loop: {vipd.status()['kernel']['longest_hold']} s")
         vipd.kill()
 

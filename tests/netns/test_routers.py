@@ -110,11 +110,13 @@ def test_a_pool_serves_only_the_routers_that_it_understands(own_cluster):
         wait_until(lambda: get("http://api.test/") is None, "its visitors fail", PATIENCE)
         assert "router trial is left out" in text_on(node, "status") and get("http://ui.test/") == "store:9001"
 
-        docker.docker("kill", "store")
-        wait_why(node, "http://ui.test/", f"store@{node.address} has crashed")
-        wait_until(lambda: "site is down: service store" in text_on(node, "events", "http://ui.test/"), "an event")
-        docker.docker("rm", "-f", "shop")
-        wait_until(lambda: "is no site any more" in text_on(node, "events", "www.test"), "so is a site's end")
+        start(docker, "blog", [80], router("blog"), "-p80")
+        wait_until(lambda: "is a site now" in text_on(node, "events", "blog.test"), "a new site is an event")
+        docker.docker("kill", "blog")
+        wait_why(node, "http://blog.test/", f"blog@{node.address} has crashed")
+        wait_until(lambda: "is down: service blog" in text_on(node, "events", "http://blog.test/"), "so is its crash")
+        docker.docker("rm", "blog")
+        wait_until(lambda: "is no site any more" in text_on(node, "events", "blog.test"), "and its end")
 
 
 @pytest.mark.long

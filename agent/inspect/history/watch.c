@@ -459,7 +459,6 @@ static void tell_change(struct watch *w, const struct step *step)
 		.cause = w->cause,
 		.seen = w->seen,
 		.decided = w->decided,
-		.kernel = now_ns(),
 	};
 	AUTO_FREE char *detail = NULL;
 
@@ -470,6 +469,7 @@ static void tell_change(struct watch *w, const struct step *step)
 		return;
 	}
 	w->n_told++;
+	e.kernel = now_ns();
 	set_object(w, &e, step);
 	if (about_destination(step))
 		set_weights(w, &e, step);
@@ -494,7 +494,6 @@ static void tell_step(struct watch *w, const struct step *step, int error, bool 
 		.cause = repair ? CAUSE_AUDIT : w->cause,
 		.seen = repair ? reconcile_stats(w->daemon->forwarding.reconcile)->last_audit
 			       : w->seen,
-		.kernel = now_ns(),
 	};
 	char text[STEP_STRLEN];
 	AUTO_FREE char *detail = NULL;
@@ -504,6 +503,7 @@ static void tell_step(struct watch *w, const struct step *step, int error, bool 
 		return;
 	}
 	w->n_told++;
+	e.kernel = now_ns();
 	e.decided = repair ? e.seen : w->decided;
 	step_format(step, text);
 	detail = error ? xasprintf("%s: %s", text, strerror(-error)) : xstrdup(text);

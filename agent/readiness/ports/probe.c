@@ -56,6 +56,7 @@ struct probes {
 	void *far_userdata;
 	sd_event_source *timer;
 	nsec_t pause, spared;
+	nsec_t spread; /* The first handshakes fall into this time. */
 	uint16_t second_port; /* see probes_ask_hosts(); 0: it tests backends */
 	struct roster roster;
 	bool working; /* tell changes at the end of on_time() */
@@ -231,7 +232,7 @@ static struct entry *make_entry(struct probes *p, const struct listener *l)
 
 	t->all = p;
 	t->entry.shown = *l;
-	t->ask_at = now_ns() + random_part(p->pause);
+	t->ask_at = now_ns() + random_part(p->spread);
 	if (l->protocol == IPPROTO_TCP)
 		return &t->entry;
 	t->ask_at = UINT64_MAX;
@@ -272,7 +273,8 @@ void probes_watch(struct probes *p, const struct listener *list, size_t n, size_
 	struct entry **new = xcalloc(n + 1, sizeof(struct entry *));
 	nsec_t latest;
 
-	p->pause = MAX(PAUSE_SHORTEST, MAX(n_nodes * PAUSE_PER_NODE, n * PAUSE_PER_BACKEND));
+	p->spread = MAX(n_nodes * PAUSE_PER_NODE, n * PAUSE_PER_BACKEND);
+	p->pause = MAX(PAUSE_SHORTEST, p->spread);
 	latest = now_ns() + p->pause * 3 / 2;
 	for (size_t i = 0; i < n; i++)
 		new[i] = make_entry(p, &list[i]);
