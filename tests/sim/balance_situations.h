@@ -53,6 +53,9 @@ enum kind {
 	 * backend. Slow start is there to prevent that, and gains as much in KIND_DEPLOYED. */
 	KIND_REPLACED,
 	KIND_REPAIRED, /* All have always failed, and the others recover. */
+	/* They have always failed, some backends come up to 30 s late, and the first minutes count. Slow start loses here, too.
+	 * The rule for slow backends makes no difference. */
+	KIND_LATE,
 	_KIND_N
 };
 
