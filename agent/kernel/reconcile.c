@@ -57,8 +57,8 @@
 /* After a repair, lost services begin no audit for this many times its duration. So if a program keeps deleting
  * them, the additional repairs take at most a tenth of the time. */
 #define REPAIR_REST 9
-/* The counters of so many destinations are read too rarely to notice "ipvsadm -C". So one service is looked up this often. */
-#define GLANCE_FROM 5000
+/* The counters of so many services are read too rarely to notice "ipvsadm -C". So one of them is looked up this often. */
+#define GLANCE_FROM 500
 #define GLANCE (250 * NSEC_PER_MSEC)
 
 /* An audit or a reading that is under way. */
@@ -835,12 +835,12 @@ static int on_glance(sd_event_source *s, uint64_t usec, void *userdata)
 {
 	struct reconcile *r = userdata;
 	struct kernel_state *there = NULL;
-	size_t n_destinations, i = 0;
+	size_t n = r->have->n_services >= GLANCE_FROM && !r->stats.busy ? r->have->n_services : 0, i = 0;
 
-	if (r->stats.busy || !reconcile_count_owned(r, &n_destinations) || n_destinations < GLANCE_FROM)
-		return 0; /* Settling arms it anew. */
-	while (!kernel_state_owns(r->have, r->have->services[i]))
+	while (i < n && !kernel_state_owns(r->have, r->have->services[i]))
 		i++;
+	if (i == n)
+		return 0; /* Settling arms it anew. */
 	if (now_ns() >= r->rests_until &&
 		kernel_read_services(r->kernel, &r->have->services[i]->key, 1, &there) >= 0 && !there->n_services)
 		reconcile_audit(r);

@@ -42,7 +42,7 @@ def test_a_server_with_errors_gets_few_requests_until_it_is_repaired(own_cluster
     wait_weights([8, 256, 256])
     assert visit(100) <= 4
     for words in ["status"], ["why", url], ["pool", "status", "public"]:
-        wait_until(lambda: visit(20) + 1 and "so it gets few requests" in sites.vipctl(*words, status=None), words[0])
+        wait_until(lambda: visit(20) + 1 and "it gets few requests" in sites.vipctl(*words, status=None), words[0])
     assert f":{PORTS[0]}) gave 5xx" in sites.vipctl("events", SHOP)
 
     servers[0].status = 200

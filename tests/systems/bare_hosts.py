@@ -28,7 +28,7 @@ def bare_hosts(lan, count, options=""):
     """`options` are those of vipd that only a test needs."""
     with boot([lan.master, *lan.nodes[:count - 1]]) as hosts:
         for number, host in enumerate(hosts, 1):
-            for built, name in ("first", "vipd_0.12.0_amd64"), ("ingress", "vipd-ingress_0.11.0_all"):
+            for built, name in ("first", "vipd_0.12.0_amd64"), ("ingress", "vipd-ingress_0.12.0_all"):
                 shutil.copy(f"{os.environ['VIPD_PACKAGES']}/{built}.deb", host.path(f"/root/{name}.deb"))
             host.run(f"hostname host{number}; ip -6 address flush dev eth0 scope global; "
                      "rm /etc/resolv.conf; echo nameserver 10.0.0.254 >/etc/resolv.conf; "

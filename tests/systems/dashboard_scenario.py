@@ -29,7 +29,7 @@ def test_a_unit_crashes(tmp_path):
 
         host.run("systemctl kill -s SEGV web")
         b.wait(f"{ROW}.startsWith('down') && {ROW}.includes('crashed')", PATIENCE)
-        b.wait("document.querySelector('.advice')?.innerText.includes('systemctl')", PATIENCE)
+        b.wait("document.querySelector('.advice')?.innerText.includes('start it again')", PATIENCE)
         assert b.run("document.getElementById('summary').innerText").startswith("PROBLEM")
 
         host.run("systemctl start web")

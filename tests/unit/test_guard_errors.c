@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /*
  * Runs the real guard on models of sites whose servers answer errors, beside plain round robin with the same requests.
- * A server has one queue. A visitor is served by a good answer within PATIENCE_S; the server works for those who left, too.
+ * A server has one queue. A visitor is served by a good answer in time; the server works for those who left, too.
  */
 #include <math.h>
 #include <setjmp.h>
@@ -18,7 +18,6 @@
 #define SERVERS_MAX 12
 #define SECONDS 900
 #define FAULT_AT 30
-#define PATIENCE_S 10
 
 struct server {
 	unsigned int share;
@@ -34,6 +33,8 @@ struct story {
 	double delay_s;    /* Each good answer takes so much longer. */
 	double repeats; /* A sticky visitor asks the first server for a broken page so many times a second. */
 	int repaired_at, ends_at;
+	int patience_s;    /* A visitor waits so long; 0 means 10 s. */
+	bool sheds_by_429; /* In place of 503. */
 };
 
 struct outcome {
@@ -78,12 +79,13 @@ static void visit(struct world *w, double now)
 	int i = take_turn(w);
 	const struct server *s = &w->s->servers[i];
 	bool counts = now >= FAULT_AT, is_broken = counts && now < (w->s->repaired_at ?: SECONDS);
+	bool fails = drand48() < s->errors * is_broken;
 	double done = fmax(w->free_at[i], now) + (s->capacity > 0 ? 1 / s->capacity : 0);
 
 	w->outcome.n_requests[i] += counts;
-	if (drand48() < s->errors * is_broken ||
-		(s->queue_s > 0 && w->free_at[i] > now + s->queue_s)) {
+	if (fails || (s->queue_s > 0 && w->free_at[i] > now + s->queue_s)) {
 		answer_error(&w->guarded[i].reading);
+		w->guarded[i].reading.n_5xx -= !fails && w->s->sheds_by_429;
 		w->outcome.n_failed += counts;
 		return;
 	}
@@ -93,7 +95,8 @@ static void visit(struct world *w, double now)
 	w->guarded[i].reading.n_open++;
 	if (done < SECONDS)
 		w->n_ending[(int)done][i]++;
-	*(done < now + PATIENCE_S ? &w->outcome.n_served : &w->outcome.n_failed) += counts;
+	*(done < now + (w->s->patience_s ?: 10) ? &w->outcome.n_served : &w->outcome.n_failed) +=
+		counts;
 }
 
 static void end_second(struct world *w, int second, bool is_guarded)
@@ -174,11 +177,26 @@ static void test_a_repaired_server_has_its_share_back(void **state)
 
 		assert_in_range(play(&s, test_seed(1), true).last_lowered, 190, 235);
 	}
-	for (double rate = 0.3; rate < 20; rate *= 2) {
-		const struct story quiet = {3, {{.errors = 1}}, 20, rate, .repaired_at = 400};
+	for (int times = 1; times <= 64; times *= 2) {
+		const struct story quiet = {
+			3, {{.errors = 1}}, 20, 0.3 * times, .repaired_at = 400};
 
 		assert_in_range(play(&quiet, test_seed(1), true).last_lowered, 200, 700);
 	}
+}
+
+static void test_one_worker_gets_no_long_queue(void **state)
+{
+	struct story s = {2, {{1, 4, .errors = 0.65}, {1, 4}}, 6, .ends_at = 330, .patience_s = 2};
+	double ours = 0, plain = 0;
+
+	for (long seed = test_seed(1), n = 0; n < 50; n++) {
+		s.servers[0].errors = n % 2 ? 1 : 0.65;
+		ours += play(&s, seed + n, true).n_served;
+		plain += play(&s, seed + n, false).n_served;
+	}
+	printf("# it serves %.3f times as much as with round robin\n", ours / plain);
+	assert_true(ours >= 0.98 * plain);
 }
 
 static double draw(double low, double high)
@@ -201,6 +219,7 @@ static struct story draw_story(void)
 	for (int i = 0; i < s.n; i++)
 		s.servers[i] =
 			(struct server){1, capacity * draw(0.9, 1.1), sheds ? draw(0.1, 1) : 0};
+	s.sheds_by_429 = drand48() < 0.3;
 	if (kind < 0.35)
 		s.servers[0] = (struct server){1, capacity * draw(0.1, 0.5), draw(0.1, 1)};
 	else if (kind < 0.6)
@@ -243,6 +262,7 @@ int main(void)
 		cmocka_unit_test(test_one_broken_page_leaves_equal_shares),
 		cmocka_unit_test(test_a_canary_does_not_get_the_load_of_a_large_server),
 		cmocka_unit_test(test_a_repaired_server_has_its_share_back),
+		cmocka_unit_test(test_one_worker_gets_no_long_queue),
 		cmocka_unit_test(test_a_site_serves_as_much_as_with_round_robin),
 	};
 

@@ -128,7 +128,7 @@ static char *parse_server(const char *status, struct slot *slot, struct guard_re
 
 static void test_a_server(void **state)
 {
-	const struct guard_reading wanted = {30, 69, 33, 12};
+	const struct guard_reading wanted = {30, 69, 33, 12, 42, 5};
 	struct guard_reading reading;
 	struct slot slot;
 	AUTO_FREE char *group = parse_server("UP 1/2,1", &slot, &reading);

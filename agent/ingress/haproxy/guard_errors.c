@@ -12,7 +12,7 @@
 #define HEALTHY_SHARE 0.1
 /* Errors are forgotten after so many readings without one. A lowered server of a quiet site may get no request at all. */
 #define FORGOTTEN_AFTER 240
-/* After a try that has done harm, the server has its weight for so many readings at first, and at most. */
+/* After a try that has done harm, the server has its weight for so many readings. That doubles so many times. */
 #define REST_MIN 60U
 #define REST_DOUBLINGS 3U
 /* The others suffer if they have so many times the open requests that their new load explains, and a margin. */
@@ -27,7 +27,7 @@
 /* The servers that neither fail nor are lowered. */
 struct others {
 	double n, weight, healthy_weight;
-	double share; /* Of errors among their answers. */
+	double share; /* Of bad answers, because a server may shed load by 429. */
 	struct guard_load last, usual;
 	/* The weights of all servers: as the user has given them, and as they are now. */
 	double all_weight, used_weight;
@@ -52,10 +52,12 @@ static void take_reading(struct guard_errors *e, const struct guard_reading *r)
 	bool is_reset = r->n_answers < e->n_answers || r->n_5xx < e->n_5xx;
 	uint64_t n = r->n_answers - (is_reset ? 0 : e->n_answers);
 	uint64_t n_5xx = MIN(r->n_5xx - (is_reset ? 0 : e->n_5xx), n);
+	uint64_t n_bad = MIN(r->n_bad - (is_reset ? 0 : e->n_bad), n);
 
 	/* A slot keeps the counters of its former servers. */
 	if (!e->has_counters)
 		n = n_5xx = 0;
+	e->n_bad = r->n_bad;
 	e->has_counters = true;
 	e->n_answers = r->n_answers;
 	e->n_5xx = r->n_5xx;
@@ -65,6 +67,7 @@ static void take_reading(struct guard_errors *e, const struct guard_reading *r)
 	if (n) {
 		add_answers(&e->few, FEW, (double)n, (double)n_5xx);
 		add_answers(&e->many, MANY, (double)n, (double)n_5xx);
+		add_answers(&e->bad, MANY, (double)n, (double)n_bad);
 	}
 	e->n_good = n_5xx ? 0 : e->n_good + n;
 	e->n_quiet = n_5xx ? 0 : MIN(e->n_quiet + 1, FORGOTTEN_AFTER);
@@ -95,7 +98,7 @@ static struct others find_others(const struct guard_server *servers, size_t n)
 		add_load(&o.last, s->errors.last, 1);
 		add_load(&o.usual, s->errors.usual, 1);
 		o.weight += s->share;
-		o.share += (many->share - o.share) * s->share / o.weight;
+		o.share += (s->errors.bad.share - o.share) * s->share / o.weight;
 		o.healthy_weight += many->n >= MANY && many->share <= HEALTHY_SHARE ? s->share : 0;
 	}
 	return o;
@@ -112,16 +115,18 @@ static bool may_help(const struct guard_server *s, const struct others *o)
 	       s->errors.usual.n_answers <= most * o->usual.n_answers;
 }
 
-/* Streams do not grow with the load. So whatever it explains, the queue may only grow by a second's answers. */
+/* Streams do not grow with the load. So whatever it explains, the queue may only grow by a second's answers. On a quiet
+ * site, a few requests are a long wait, so the margin is small there. */
 static bool does_harm(const struct guard_server *s, const struct others *o)
 {
 	const struct guard_errors *e = &s->errors;
 	double part = o->weight / o->all_weight;
 	double n_expected = fmin(QUEUE_RATIO * e->others_open * e->used_weight / o->used_weight,
 		e->others_open + o->usual.n_answers);
+	double margin = fmin(
+		GUARD_MARGIN + GUARD_DEVIATIONS * sqrt(n_expected), 1 + o->usual.n_answers / 3);
 
-	return o->healthy_weight < s->share ||
-	       o->last.n_open > n_expected + GUARD_MARGIN + GUARD_DEVIATIONS * sqrt(n_expected) ||
+	return o->healthy_weight < s->share || o->last.n_open > n_expected + margin ||
 	       o->share > part * e->others_share + (1 - part) * e->few.share;
 }
 
@@ -138,8 +143,10 @@ static void judge(struct guard_server *s, const struct others *o)
 {
 	struct guard_errors *e = &s->errors;
 
-	if (e->is_lowered && does_harm(s, o))
-		e->rests_for = REST_MIN << MIN(e->n_tries++, REST_DOUBLINGS);
+	if (e->is_lowered && does_harm(s, o)) {
+		e->rests_for = REST_MIN << e->n_tries;
+		e->n_tries += e->n_tries < REST_DOUBLINGS;
+	}
 	if (e->rests_for || !fails(e)) {
 		e->is_lowered = false;
 	} else if (!e->is_lowered && o->n > 0 && may_help(s, o)) {
@@ -162,7 +169,7 @@ bool guard_errors_judge(struct guard_server *servers, size_t n)
 		if (s->is_up)
 			take_reading(&s->errors, &s->reading);
 		else
-			s->errors = (struct guard_errors){};
+			s->errors = guard_errors_forget(&s->errors);
 	others = find_others(servers, n);
 	for (struct guard_server *s = servers; s < servers + n; s++) {
 		judge(s, &others);
@@ -170,6 +177,11 @@ bool guard_errors_judge(struct guard_server *servers, size_t n)
 			      (s->errors.n_quiet == 0 && s->errors.few.share > HEALTHY_SHARE);
 	}
 	return has_errors;
+}
+
+struct guard_errors guard_errors_forget(const struct guard_errors *e)
+{
+	return (struct guard_errors){.n_tries = e->n_tries, .rests_for = e->rests_for};
 }
 
 double guard_errors_factor(const struct guard_errors *e)

@@ -27,11 +27,11 @@ struct guard_server;
 /* Only guard_errors.c uses these fields. */
 struct guard_errors {
 	bool has_counters;
-	uint64_t n_answers, n_5xx; /* As the last reading had them. */
+	uint64_t n_answers, n_5xx, n_bad; /* As the last reading had them. */
 	/* The share of 5xx among the last `n` answers. An answer fades with each later one. */
 	struct recent_answers {
 		double n, share;
-	} few, many;
+	} few, many, bad;     /* The last one also counts 4xx and failed connections. */
 	uint64_t n_good;      /* The answers since the last reading with a 5xx. */
 	unsigned int n_quiet; /* The readings since then. */
 	/* The open requests, and the answers of one reading. */
@@ -48,5 +48,7 @@ struct guard_errors {
 
 /* Takes one reading of all servers of a site. Returns whether a server has had errors lately. */
 bool guard_errors_judge(struct guard_server *servers, size_t n);
+/* Returns what a server keeps while it is not judged: only its rest. */
+struct guard_errors guard_errors_forget(const struct guard_errors *e);
 /* Returns the part of its weight that the server keeps, from 1/32 to 1. */
 double guard_errors_factor(const struct guard_errors *e);

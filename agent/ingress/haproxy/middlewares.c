@@ -205,7 +205,9 @@ static void put_redirect(const struct writer *w, const struct middleware *m)
 
 static void put_request(const struct writer *w, const struct middleware *m)
 {
-	switch (m->flaw.fault ? MIDDLEWARE_UNKNOWN : m->kind) {
+	enum middleware_kind kind = m->flaw.fault ? MIDDLEWARE_UNKNOWN : m->kind;
+
+	switch (kind) {
 	case MIDDLEWARE_HEADERS:
 		put_request_headers(w, m);
 		break;

@@ -105,15 +105,18 @@ static void add_applications(struct slots *to, const struct slots *tasks)
 static struct guard_server *carry_over(const struct site_guards *old, const struct slot_group *site)
 {
 	struct guard_server *servers = xcalloc(site->n, sizeof(*servers));
-	size_t n = is_guarded(site) ? site->n : 0;
+	bool goes_on = is_guarded(site);
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < site->n; i++) {
 		const struct slot *task = &site->slots[i];
 		const struct guard_server *known = find_server(old, site->name, task);
 
 		servers[i].share = task->share ?: 1;
-		if (known && task->state == SLOT_READY && known->share == servers[i].share)
+		if (known && goes_on && task->state == SLOT_READY &&
+			known->share == servers[i].share)
 			servers[i] = *known;
+		else if (known)
+			servers[i].errors = guard_errors_forget(&known->errors);
 	}
 	return servers;
 }

@@ -109,7 +109,7 @@ struct server_errors {
 	bool fails_alone; /* Most of its latest answers were errors, while another server works. */
 	bool is_lowered;  /* So it gets fewer requests (haproxy/guard_errors.h). */
 };
-#define SERVER_ERRORS_LOWERED "; so it gets few requests"
+#define SERVER_ERRORS_LOWERED "; it gets few requests, as most of its latest answers were 5xx"
 /* Returns whether they are worth a warning. Most sites have a few. */
 bool server_errors_are_many(const struct server_errors *e);
 /* Reads an item of pool_report.server_errors, which must outlive the result. No text of the result is NULL. */
