@@ -66,7 +66,7 @@ def test_a_pool_for_traefik_passes_on_no_forged_header(sites):
     for method in BOTH:
         assert forwarded(sites, "http://all.test/", *forged, *method) == [
             ("x-forwarded-for", sites.client.address), ("x-forwarded-host", "all.test"), ("x-forwarded-port", "80"),
-            ("x-forwarded-proto", "http")]
+            ("x-forwarded-proto", "http"), ("x-real-ip", sites.client.address)]
     for setting in {"trustedProxies": [sites.client.address]}, {"defaults": "EDGE_LB"}:
         set_pool(sites, "update", HTTP, HTTPS, **setting)
         assert ("x-real-ip", "127.0.0.1") in forwarded(sites, "http://all.test/", *forged)
