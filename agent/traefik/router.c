@@ -88,7 +88,7 @@ static const struct {
 	[ROUTER_EXPRESSION] = {"expression", "has %s",
 		"begin the expression with ^, and write [^/]+ for a part of the URL"},
 	[ROUTER_DEFAULT_BACKEND] = {"default-backend",
-		"names no host, and the pool's defaultBackend has all names that nobody else has",
+		"names no host, and the pool's defaultBackend already gets all other host names",
 		"add Host(`NAME`) to the rule, or remove the defaultBackend"},
 	[ROUTER_WAITS] = {"waits",
 		"waits for an update of the pool, because vipd 0.11.0 has left the router out",
@@ -186,7 +186,7 @@ static bool is_of_port(enum router_fault fault)
 	return fault >= ROUTER_NO_PORT && fault < ROUTER_ENTRY_POINT;
 }
 
-/* Judges the router as if it had this fault. */
+/* Returns the router's verdict, with `fault` in place of its own. */
 static struct router_verdict judge(
 	const struct router *r, enum router_fault fault, const struct router_policy *policy)
 {

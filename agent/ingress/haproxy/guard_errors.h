@@ -24,7 +24,7 @@
 
 struct guard_server;
 
-/* Only guard_errors.c uses these fields. */
+/* Other files read only `is_lowered`. */
 struct guard_errors {
 	bool has_counters;
 	uint64_t n_answers, n_5xx, n_bad; /* As the last reading had them. */
@@ -48,7 +48,7 @@ struct guard_errors {
 
 /* Takes one reading of all servers of a site. Returns whether a server has had errors lately. */
 bool guard_errors_judge(struct guard_server *servers, size_t n);
-/* Returns what a server keeps while it is not judged: only its rest. */
+/* Returns a fresh state for a server that has no readings for now. Only the pause after a harmful try is kept. */
 struct guard_errors guard_errors_forget(const struct guard_errors *e);
 /* Returns the part of its weight that the server keeps, from 1/32 to 1. */
 double guard_errors_factor(const struct guard_errors *e);

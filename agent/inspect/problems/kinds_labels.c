@@ -1,23 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later */
 /* Detects tags and labels of services that have no effect. Every node finds them in its own table. */
 #include "agent/base/arena.h"
-#include "agent/ingress/pool/select.h"
+#include "agent/ingress/vips.h"
 #include "agent/inspect/problems/problems.h"
 #include "agent/table/task_id.h"
 
 /* Of the names that other owners have, so many are listed. */
 #define TAKEN_MAX 20
-
-static bool serves_traefik(const struct daemon *d)
-{
-	size_t n;
-	const struct pool *const *pools = selection_pools(d->selection, &n);
-
-	for (size_t i = 0; i < n; i++)
-		if (pool_has_traefik(pools[i]))
-			return true;
-	return false;
-}
 
 /* Returns the next rejection of a tag or label after `last`, or NULL. The first call passes NULL. */
 static const struct rejection *next_of(
@@ -29,7 +18,8 @@ static const struct rejection *next_of(
 		i++)
 		if (task_id_is_service(t->rejections[i].task) &&
 			strcmp(t->rejections[i].key, key) == 0 &&
-			(!t->rejections[i].is_of_router || serves_traefik(d)))
+			(!t->rejections[i].is_of_router ||
+				problems_pools_publish(d, VIPS_OF_TRAEFIK)))
 			return &t->rejections[i];
 	return nullptr;
 }

@@ -203,17 +203,23 @@ static void find_expiring(const struct daemon *d, struct problems *to)
 	find_own_certificates(d, to, POOL_FAULT_EXPIRING);
 }
 
-static void find_hosts_without_pool(const struct daemon *d, struct problems *to)
+bool problems_pools_publish(const struct daemon *d, unsigned int kind)
 {
 	size_t n;
 	const struct pool *const *pools = selection_pools(d->selection, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (vips_are_published_by(pools[i]) & kind)
+			return true;
+	return false;
+}
+
+static void find_hosts_without_pool(const struct daemon *d, struct problems *to)
+{
 	struct host_routes routes;
 	struct problem group = {0};
 
-	for (size_t i = 0; i < n; i++)
-		if (vips_are_published_by(pools[i]) & VIPS_OF_HOST)
-			return;
-	if (!problems_tally(d, to)->has_hosts)
+	if (problems_pools_publish(d, VIPS_OF_HOST) || !problems_tally(d, to)->has_hosts)
 		return;
 	routes = vips_routes(d->intake.table, VIPS_OF_HOST, &ROUTER_POLICY_DEFAULT);
 	for (size_t i = 0; i < routes.n; i++)

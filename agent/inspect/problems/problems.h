@@ -166,3 +166,5 @@ const char *problem_names(struct problems *to, const struct problem *group);
 /* Copies the text into to->arena. Returns NULL if `text` is NULL. */
 const char *problem_copy(struct problems *to, const char *text);
 const struct vip_tally *problems_tally(const struct daemon *d, struct problems *to);
+/* Returns whether any pool serves labels of this kind, such as VIPS_OF_HOST (ingress/vips.h). */
+bool problems_pools_publish(const struct daemon *d, unsigned int kind);
