@@ -4,13 +4,14 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import threading
 import time
 
 import pytest
-from cluster import REPO, VIPD, Cluster, wait_until
+from cluster import REPO, VIPD, Cluster, ask_vipd, wait_until
 from public import ask_haproxy
 from releases import LAST_VIPD, RECORDS
 from sites import SHOP, Sites
@@ -28,13 +29,14 @@ def each_haproxy(request, monkeypatch):
         monkeypatch.setenv("PATH", os.path.dirname(NEWEST), prepend=os.pathsep)
 
 
-def offer(sites, shares):
+def offer(sites, shares, n_others=0):
     for port, weight in shares.items():
         sites.apps[port] = sites.private.spawn(f"web-{port}", [
             "/usr/bin/python3", REPO / "tests/standin/site_server.py", port, sites.private.address, port])
         (sites.private.dir / f"offers/{port}.conf").write_text(
             f"[web{port}]\nvip = web:80\nport = {port}\n" + f"weight = {weight}\n" * (weight > 1))
-    wait_until(lambda: sites.private.api("/v1/table")[0]["usable"] == len(shares), "the VIP has its backends")
+    wait_until(lambda: sites.private.api("/v1/table")[0]["usable"] == len(shares) + n_others,
+               "the VIP has its backends")
 
 
 def start(cluster, program=VIPD, shares=CANARY, **options):
@@ -119,6 +121,26 @@ def test_a_canary_keeps_its_share_across_a_restart():
             assert weights(sites) == CANARY
             time.sleep(0.2)
         assert sites.curl("/").status == 200
+
+
+def test_a_canary_never_has_the_weight_of_another_server():
+    with Cluster(nodes=2) as cluster:
+        sites = start(cluster, shares={8001: 45, 8002: 45})
+        wait_weights(sites, {8001: 45, 8002: 45})
+        (sites.private.dir / "offers/8002.conf").unlink()
+        wait_until(lambda: sites.private.api("/v1/table")[0]["usable"] == 1, "its slot is free")
+        offer(sites, {8003: 1}, n_others=1)
+        assert wait_until(lambda: weights(sites).get(8003), "HAProxy has the canary", interval=0) == 1
+
+        def count_reloads():
+            metrics = ask_vipd(sites.public.socket, "/metrics")[1].decode()
+            return sum(map(float, re.findall(r"^vipd_haproxy_reloads_total\S* (.*)", metrics, re.M)))
+        before = count_reloads()
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            exposing = threads.submit(sites.expose, None, "old.example.com", f"--redirect={SHOP}")
+            wait_until(lambda: count_reloads() > before, "HAProxy has reloaded", interval=0)
+            assert weights(sites) == {8001: 45, 8003: 1}
+            exposing.result()
 
 
 @pytest.mark.long
