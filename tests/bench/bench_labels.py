@@ -70,7 +70,8 @@ def main():
             o.start(**m.options)
             m.wait_modes(o.nodes[0])
             m.wait_all_hold(0)
-            for what, now in ("they come", tasks), ("one more", tasks + [["/more:80"]]), ("they go", []):
+            more = tasks + [["/more:80"]]
+            for what, now in ("they come", tasks), ("one more", more), ("no change", more), ("they go", []):
                 print(f"{case:12}{what:14}{slowest_answers(o, m, now)}", flush=True)
 
 
