@@ -137,17 +137,30 @@ static bool parse_message(
 }
 
 /* Other messages are errors, as for the release of packets that the kernel has dropped with a replaced table. */
-bool look_up_queue_read(struct look_up_queue *q, struct caught_query *ret)
+size_t look_up_queue_read(struct look_up_queue *q, struct caught_query ret[static CAUGHT_BATCH])
 {
-	_Alignas(struct nlmsghdr) char buffer[MESSAGE_MAX + PACKET_MAX];
-	const struct nlmsghdr *h = (const struct nlmsghdr *)buffer;
+	union {
+		struct nlmsghdr head;
+		char bytes[MESSAGE_MAX + PACKET_MAX];
+	} buffers[CAUGHT_BATCH];
+	struct iovec parts[CAUGHT_BATCH];
+	struct mmsghdr messages[CAUGHT_BATCH];
+	size_t n = 0;
+	int n_read;
 
-	for (ssize_t n; (n = recv(q->fd, buffer, sizeof(buffer), MSG_DONTWAIT)) > 0;)
-		if (mnl_nlmsg_ok(h, (int)n) &&
-			h->nlmsg_type == (NFNL_SUBSYS_QUEUE << 8 | NFQNL_MSG_PACKET) &&
-			parse_message(q, h, ret))
-			return true;
-	return false;
+	for (size_t i = 0; i < CAUGHT_BATCH; i++) {
+		parts[i] = (struct iovec){&buffers[i], sizeof(buffers[i])};
+		messages[i] = (struct mmsghdr){.msg_hdr = {.msg_iov = &parts[i], .msg_iovlen = 1}};
+	}
+	n_read = recvmmsg(q->fd, messages, CAUGHT_BATCH, MSG_DONTWAIT, nullptr);
+	for (int i = 0; i < n_read; i++) {
+		const struct nlmsghdr *h = &buffers[i].head;
+
+		n += mnl_nlmsg_ok(h, (int)messages[i].msg_len) &&
+		     h->nlmsg_type == (NFNL_SUBSYS_QUEUE << 8 | NFQNL_MSG_PACKET) &&
+		     parse_message(q, h, &ret[n]);
+	}
+	return n;
 }
 
 void look_up_queue_release(const struct look_up_queue *q)

@@ -5,6 +5,8 @@
 
 /* A longer query is cut off. That is enough for EDNS with padding. */
 #define CAUGHT_QUERY_MAX 1500
+/* The most queries that are read at once. If vipd is killed, the clients of so many have to ask again. */
+#define CAUGHT_BATCH 32
 
 struct caught_query {
 	struct tcp_end client, server;
@@ -25,8 +27,8 @@ struct look_up_queue {
 int look_up_queue_open(struct look_up_queue *q, int fd);
 void look_up_queue_close(struct look_up_queue *q);
 
-/* Returns false if no query waits. */
-bool look_up_queue_read(struct look_up_queue *q, struct caught_query *ret);
+/* Reads waiting queries in one system call, and returns their number. */
+size_t look_up_queue_read(struct look_up_queue *q, struct caught_query ret[static CAUGHT_BATCH]);
 /* Lets the kernel free all packets that were read. */
 void look_up_queue_release(const struct look_up_queue *q);
 /* Sends an answer of at most CAUGHT_QUERY_MAX bytes. Returns 0 or a negative errno. */

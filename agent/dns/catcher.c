@@ -9,8 +9,7 @@
 #include "agent/base/dcos.h"
 #include "agent/base/kept.h"
 
-/* The queries of one turn of the loop, and the most that are put off while vipd starts. */
-#define BATCH 64
+/* The most queries that are put off while vipd starts. */
 #define DEFERRED_MAX 16384
 /* The firewall is tested for so many servers in each round of this length. */
 #define TESTS_MAX 4
@@ -130,12 +129,13 @@ static bool serve(struct catcher *c, const struct caught_query *query, bool may_
 static int on_queries(sd_event_source *s, int fd, uint32_t events, void *userdata)
 {
 	struct catcher *c = userdata;
-	struct caught_query query;
+	struct caught_query queries[CAUGHT_BATCH];
 	const uint32_t before = c->queue.last;
+	const size_t n = look_up_queue_read(&c->queue, queries);
 
-	for (size_t i = 0; i < BATCH && look_up_queue_read(&c->queue, &query); i++)
-		if (!serve(c, &query, c->n_deferred < DEFERRED_MAX))
-			*ARRAY_ADD(c->deferred, c->n_deferred) = query;
+	for (size_t i = 0; i < n; i++)
+		if (!serve(c, &queries[i], c->n_deferred < DEFERRED_MAX))
+			*ARRAY_ADD(c->deferred, c->n_deferred) = queries[i];
 	if (c->queue.last != before)
 		look_up_queue_release(&c->queue);
 	return 0;
