@@ -21,7 +21,7 @@ def has_ipvs():
 
 
 def vipd_of(contender):
-    return {THIS: VIPD, LAST: os.environ["VIPD_OLD"]}.get(contender)
+    return {THIS: VIPD, LAST: os.environ.get("VIPD_OLD")}.get(contender)
 
 
 def enter(*programs, kernel="native"):

@@ -58,12 +58,18 @@ benchmark('waiting', python, args: [files('bench_waiting.py')],
 # Long lists in vipd.conf and thousands of containers, beside the last release, as root.
 benchmark('large-inputs', python, args: [files('bench_large_inputs.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd], timeout: 900)
+# Commands, look-ups and sites at a usual size and at ten times that, as root; two minutes.
+benchmark('growth', python, args: [files('bench_growth.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
 benchmark('facts', python, args: [files('bench_facts.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [facts_node, vipctl], timeout: 300)
 # As root, in a network namespace of its own; half a minute.
 benchmark('dns', python, args: [files('bench_dns.py'), vipd], timeout: 300)
 # The same, without vipd.
 benchmark('listeners', python, args: [files('bench_listeners.py'), watch_listeners], timeout: 120)
+# Look-ups that the kernel catches, beside dnsmasq, in a guest with NAT; a minute.
+benchmark('caught', python, args: [files('bench_caught.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
 # Clients while instances come and go, with and without the overlay; eight minutes.
 benchmark('deploy', python, args: [files('bench_deploy.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 900)
@@ -78,6 +84,9 @@ benchmark('failing-cost', python, args: [files('bench_failing.py'), '--cost'],
 # A site beside Caddy; two minutes.
 benchmark('https', python, args: [files('bench_https.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 600)
+# Visits that fail while servers answer errors, beside HAProxy and Caddy; a minute.
+benchmark('errors', python, args: [files('bench_errors.py')],
+  env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 300)
 # What a site's login costs; 40 s.
 benchmark('login', python, args: [files('bench_login.py')],
   env: ['VIPD_BUILD=' + meson.project_build_root()], depends: [vipd, vipctl], timeout: 300)

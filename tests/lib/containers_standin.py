@@ -10,9 +10,9 @@ from cluster import REPO, listening_ports, wait_until
 FIRST_PORT, LAST_PORT = 20000, 20050
 
 
-def start_mirror(node):
-    mirror = node.spawn("mirror", [sys.executable, REPO / "tests/standin/mirror.py", str(FIRST_PORT), str(LAST_PORT)])
-    wait_until(lambda: LAST_PORT in listening_ports(mirror.pid), "the containers' server listens")
+def start_mirror(node, last=LAST_PORT):
+    mirror = node.spawn("mirror", [sys.executable, REPO / "tests/standin/mirror.py", str(FIRST_PORT), str(last)])
+    wait_until(lambda: last in listening_ports(mirror.pid), "the containers' server listens")
 
 
 class Containers:
@@ -39,5 +39,17 @@ class Containers:
                 "State": {"Status": "running", "Running": True, "StartedAt": "2026-01-01T00:00:00Z"},
                 "NetworkSettings": {"Networks": {"bridge": {"IPAddress": self.node.address}}}}
             answers["/events"] = [{"Type": "container", "Action": "start", "Actor": {"ID": id_}}]
+        self._write(answers)
+
+    def crash_all(self):
+        answers = json.loads(self.file.read_text())
+        for id_ in (container["Id"] for container in answers["/containers/json"]):
+            details = answers[f"/containers/{id_[:12]}/json"] = answers[f"/containers/{id_}/json"]
+            details["State"] |= {"Status": "exited", "Running": False, "ExitCode": 1}
+            answers["/events"].append(
+                {"Type": "container", "Action": "die", "Actor": {"ID": id_, "Attributes": {"exitCode": "1"}}})
+        self._write(answers | {"/containers/json": []})
+
+    def _write(self, answers):
         self.file.with_suffix(".new").write_text(json.dumps(answers))
         self.file.with_suffix(".new").rename(self.file)

@@ -6,6 +6,7 @@ tests use the real one.
 
 The container publishes PORT of the host. FILE has other answers by their paths, as JSON, and may change. A path
 without a version stands for all versions and queries. After each change, the items of "/events" are streamed."""
+import functools
 import json
 import pathlib
 import re
@@ -26,8 +27,11 @@ ANSWERS = {
         "Id": ID, "Name": "/tagged", "State": {"Status": "running", "StartedAt": "2026-01-01T00:00:00.000000000Z"}}}
 
 
+parse = functools.lru_cache(1)(json.loads)
+
+
 def read_answers():
-    return ANSWERS | (json.loads(pathlib.Path(*FILE).read_text()) if FILE else {})
+    return ANSWERS | (parse(pathlib.Path(*FILE).read_bytes()) if FILE else {})
 
 
 class Handler(BaseHTTPRequestHandler):
