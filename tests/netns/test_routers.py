@@ -2,6 +2,7 @@
 """Traefik's labels on containers of the real Docker, behind the real HAProxy. tests/unit/test_traefik.c has more
 labels."""
 import json
+import re
 
 import pytest
 from cluster import wait_until
@@ -89,6 +90,7 @@ def test_a_pool_serves_only_the_routers_that_it_understands(own_cluster):
         assert get("http://x/", "-H", "Host: secure.test:HTTPS:80") is None
         assert down() == {"admin.test", "mutual.test", "zip.test", "twin.test"}
         status = text_on(node, "status")
+        assert re.search(r"Cause +\w+\.test: ", status), "each cause names its site"
         for name in "admin", "mutual", "lan", "zip", "till":
             assert f"router {name} is left out" in status
             wait_until(lambda: node.vipd.output().count(f"router {name} is left out") == 1, f"the log names {name}")

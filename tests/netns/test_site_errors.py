@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """A site avoids a server that answers errors, and says so. tests/unit/test_guard_errors.c has the rule's hard cases."""
+import re
 import time
 
 import pytest
@@ -43,7 +44,7 @@ def test_a_server_with_errors_gets_few_requests_until_it_is_repaired(own_cluster
     assert visit(100) <= 4
     for words in ["status"], ["why", url], ["pool", "status", "public"]:
         wait_until(lambda: visit(20) + 1 and "it gets few requests" in sites.vipctl(*words, status=None), words[0])
-    assert f":{PORTS[0]}) gave 5xx" in sites.vipctl("events", SHOP)
+    wait_until(lambda: re.search(rf":{PORTS[0]}\) gave 5xx [^;]*; it gets few", sites.vipctl("events", SHOP)), "events")
 
     servers[0].status = 200
     wait_weights([1, 1, 1])

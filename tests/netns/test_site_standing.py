@@ -198,17 +198,30 @@ def test_pool_status_counts_old_processes(sites):
     wait_until(lambda: "old process" not in sites.vipctl("pool", "status", "public"), "it has ended")
 
 
+def where_shop_is(sites, address, *words, trusted=True):
+    """What vipctl prints if the site's name resolves to this address."""
+    etc = sites.private.dir / "etc"
+    etc.mkdir(exist_ok=True)
+    (etc / "nsswitch.conf").write_text("hosts: files\n")
+    (etc / "hosts").write_text(f"{address} {SHOP}\n" * bool(address))
+    return sites.private.run([
+        "unshare", "--mount", "sh", "-c", f'mount --bind {etc} /etc && exec "$@"', "sh",
+        "env", f"SSL_CERT_FILE={sites.root if trusted else '/dev/null'}",
+        VIPCTL, f"--socket={sites.private.socket}", *words]).stdout
+
+
+def test_the_events_of_a_site_are_not_those_of_the_host_with_its_address(sites):
+    def names_the_server(name):
+        return f"{sites.private.address}:8080" in where_shop_is(sites, sites.private.address, "events", "--all", name)
+    wait_until(lambda: names_the_server(SHOP), "so far it is a name of that host")
+    sites.expose("web:8080", SHOP)
+    assert not names_the_server(SHOP) and not names_the_server(f"https://{SHOP}/")
+
+
 def test_why_looks_the_name_up_and_verifies_the_certificate(sites):
     def ending(address, trusted=True):
-        (etc / "hosts").write_text(f"{address} {SHOP}\n" * bool(address))
-        said = sites.private.run([
-            "unshare", "--mount", "sh", "-c", f'mount --bind {etc} /etc && exec "$@"', "sh",
-            "env", f"SSL_CERT_FILE={sites.root if trusted else '/dev/null'}",
-            VIPCTL, f"--socket={sites.private.socket}", "why", f"https://{SHOP}/"]).stdout
+        said = where_shop_is(sites, address, "why", f"https://{SHOP}/", trusted=trusted)
         return " ".join(re.search(r"^(OK|Warning).*", said, re.M | re.S)[0].split())
-    etc = sites.private.dir / "etc"
-    etc.mkdir()
-    (etc / "nsswitch.conf").write_text("hosts: files\n")
     sites.expose("web:8080", SHOP)
     wait_until(lambda: ending(sites.public.address) == "OK", "all is well")
     assert ending(sites.public.address, trusted=False).startswith("Warning: this host does not trust")

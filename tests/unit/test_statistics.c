@@ -97,6 +97,24 @@ static void test_a_server_fails_until_three_answers_are_good(void **state)
 	assert_false(r.fails);
 }
 
+static void test_a_server_with_half_errors_does_not_come_and_go(void **state)
+{
+	/* The answers of each reading, and the errors among them. The few are those of a lowered weight. */
+	static const struct answer_count readings[] = {
+		{30, 17}, {30, 13}, {3, 0}, {30, 12}, {3, 0}, {2, 0}, {30, 14}, {30, 11}, {30, 0}};
+	struct answer_count sum = {};
+	struct answer_window r = {};
+	char seen[ARRAY_SIZE(readings) + 1] = "";
+
+	for (size_t i = 0; i < ARRAY_SIZE(readings); i++) {
+		sum.n_all += readings[i].n_all;
+		sum.n_5xx += readings[i].n_5xx;
+		answer_window_add(&r, sum, 0);
+		seen[i] = r.fails ? 'F' : '.';
+	}
+	assert_string_equal(seen, "FF.FFFFF.");
+}
+
 static void test_other_lines(void **state)
 {
 	static const char *const lines[] = {"", "web.app,BACKEND,0,0",
@@ -151,6 +169,7 @@ int main(void)
 		cmocka_unit_test(test_a_login_hides_no_errors),
 		cmocka_unit_test(test_recent_answers_outlast_a_reload_and_expire),
 		cmocka_unit_test(test_a_server_fails_until_three_answers_are_good),
+		cmocka_unit_test(test_a_server_with_half_errors_does_not_come_and_go),
 		cmocka_unit_test(test_other_lines),
 	};
 

@@ -65,6 +65,17 @@ static bool has_vip_called(json_object *vips, const char *name)
 	return false;
 }
 
+/* A site's name resolves to a public node, but does not mean that node. */
+static bool is_site(const struct options *o, const char *name)
+{
+	AUTO_JSON json_object *status = client_get(o->socket, "/v1/status", "");
+
+	FOR_ITEMS (site, get(get(status, "sites"), "list"))
+		if (strcasecmp(get_text(site, "site", ""), name) == 0)
+			return true;
+	return false;
+}
+
 static bool has_vip_at(json_object *vips, const char *address)
 {
 	for (size_t i = 0; i < get_length(vips); i++)
@@ -86,7 +97,7 @@ int node_address(const struct options *o, const char *name, char **ret)
 		return 0;
 	if (ip_addr_parse(name, &ip) == 0)
 		*ret = has_vip_at(vips, name) ? NULL : xstrdup(name);
-	else if (get_length(vips) == 0 && !host_is_gone_vip(o, name))
+	else if (get_length(vips) == 0 && !host_is_gone_vip(o, name) && !is_site(o, name))
 		status = host_find(o, name, &host);
 	else if (!has_vip_called(vips, name))
 		status = host_find_member(o, name, &host);

@@ -113,7 +113,7 @@ int run_events(const struct options *o, int argc, char **argv)
 		s.text = site = xstrndup(s.text, strcspn(s.text, ":/?"));
 	}
 	s.from = (double)time(NULL) - (double)seconds;
-	if (*s.text && node_address(o, s.text, &address) != 0)
+	if (*s.text && !site && node_address(o, s.text, &address) != 0)
 		return 1;
 	s.host = address;
 	if (client_stream(o->socket, "/v1/history", on_line, &s) < 0)

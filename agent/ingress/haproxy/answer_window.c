@@ -5,7 +5,7 @@
 
 /* So many answers say whether a server fails. */
 #define JUDGED_BY 10
-/* So many good ones in a row say that it is repaired. */
+/* So many good ones in a row say that it is repaired. After a relapse, that takes JUDGED_BY. */
 #define REPAIRED_BY 3
 
 struct answer_count answer_window_total(const struct answer_window *r)
@@ -28,6 +28,19 @@ static void follow_time(struct answer_window *r, uint32_t ms, bool is_due)
 		r->told_ms = ms;
 }
 
+/* A server that fails half of its requests is not to come and go. So once it has failed, a quarter is enough. */
+static void judge(struct answer_window *r)
+{
+	bool is_repaired = r->n_good >= (r->n_failures > 1 ? JUDGED_BY : REPAIRED_BY);
+	bool fails = !is_repaired && (r->n_failures ? 4 : 2) * r->latest.n_5xx > r->latest.n_all;
+
+	if (r->latest.n_all < JUDGED_BY && !is_repaired)
+		return;
+	r->n_failures += fails && !r->fails;
+	r->fails = fails;
+	r->latest = (struct answer_count){0};
+}
+
 void answer_window_add(struct answer_window *r, struct answer_count counters, uint32_t ms)
 {
 	bool is_reset = counters.n_all < r->counters.n_all || counters.n_5xx < r->counters.n_5xx;
@@ -42,14 +55,13 @@ void answer_window_add(struct answer_window *r, struct answer_count counters, ui
 	r->latest.n_all += counters.n_all - last.n_all;
 	r->latest.n_5xx += counters.n_5xx - last.n_5xx;
 	r->n_good = counters.n_5xx > last.n_5xx ? 0 : r->n_good + counters.n_all - last.n_all;
-	if (r->latest.n_all >= JUDGED_BY || r->n_good >= REPAIRED_BY) {
-		r->fails = r->n_good < REPAIRED_BY && 2 * r->latest.n_5xx > r->latest.n_all;
-		r->latest = (struct answer_count){0};
-	}
+	judge(r);
 	if (counters.n_all > last.n_all)
 		follow_time(r, ms, begins_bucket || !r->sum.n_all);
 	r->counters = counters;
 	if (begins_bucket || counters.n_5xx != last.n_5xx || !r->sum.n_all)
 		r->sum = answer_window_total(r);
 	r->fails &= r->sum.n_5xx > 0;
+	if (!r->fails && 5 * r->sum.n_5xx <= r->sum.n_all)
+		r->n_failures = 0;
 }

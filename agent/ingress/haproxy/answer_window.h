@@ -22,6 +22,8 @@ struct answer_window {
 	/* These answers are too few yet to judge by. `fails` says whether over half of those before them were errors. */
 	struct answer_count latest;
 	bool fails;
+	unsigned int
+		n_failures; /* How often `fails` has begun, since at most a fifth of `sum` were errors. */
 	uint64_t n_good; /* The answers since the last reading with an error. */
 	/* HAProxy's mean time to the headers of the server's last 1,024 answers, in ms. `told_ms` follows it only in
 	 * steps, for the same reason as `sum`. */

@@ -321,6 +321,18 @@ static void track_presence(
 	t->knows_sites = true;
 }
 
+/* Returns whether a server of the site is lowered for the first time since the site was ok. */
+static bool begins_lowering(struct timeline *t, const struct site_standing *s, nsec_t now)
+{
+	const char *key = TEXT(t, "lowered %s", s->site->name);
+	struct condition *known;
+
+	HASH_FIND_STR(t->of_others, key, known);
+	if (known || s->has_lowered_server)
+		(void)conditions_see(&t->of_others, key, s->site->name, now);
+	return !known && s->has_lowered_server;
+}
+
 /* A problem names only some of its sites. */
 static void track_sites(struct timeline *t, nsec_t now)
 {
@@ -333,12 +345,17 @@ static void track_sites(struct timeline *t, nsec_t now)
 		s++) {
 		const struct problem_kind *kind = problems_find_kind(
 			s->verdict >= VERDICT_FAILING ? "site-down" : "site-degraded");
+		const char *text = nullptr;
 
 		if (s->verdict == VERDICT_UNSURE)
 			keep_site_down(t, s->site->name);
 		else if (begin_problem(t, kind, s->site->name, now))
+			text = s->text;
+		if (begins_lowering(t, s, now))
+			text = text ?: s->errors;
+		if (text)
 			merger_add(t->other_events, EVENT_PROBLEM, s->site->name,
-				TEXT(t, "site is %s: %s", verdict_text(s->verdict), s->text), NULL);
+				TEXT(t, "site is %s: %s", verdict_text(s->verdict), text), NULL);
 	}
 }
 

@@ -36,11 +36,16 @@ static void add_sites(
 		if (list[i].culprits)
 			culprits_merge(&g->culprits, list[i].culprits);
 	}
-	for (const struct problem *g = groups; g < groups + GROUPS_MAX && g->n_all; g++)
+	for (struct problem *g = groups; g < groups + GROUPS_MAX && g->n_all; g++) {
+		/* `vipctl status` lists the causes apart from their problems. */
+		if (groups[1].n_all)
+			g->evidence = arena_printf(
+				to->arena, "%s: %s", problem_names(to, g), g->evidence);
 		problem_add_group(to, g,
 			arena_printf(to->arena, "site is %s", verdict_text(verdict)),
 			arena_printf(to->arena, "sites are %s", verdict_text(verdict)))
 			->fix = g->fix;
+	}
 }
 
 static void find_down(const struct daemon *d, struct problems *to)

@@ -51,7 +51,8 @@ struct site_errors site_find_errors(const struct site_input *in, const struct si
 		text = arena_printf(in->texts, "%.*f %% errors in the last 5 min: %s",
 			n_errors * 100 < worst.n_of_backend ? 1 : 0,
 			100.0 * (double)n_errors / (double)MAX(worst.n_of_backend, 1), text);
-	return (struct site_errors){text, worst.fails_alone ? worst.server : nullptr};
+	return (struct site_errors){
+		text, worst.fails_alone ? worst.server : nullptr, worst.is_lowered};
 }
 
 static int compare_times(const void *a, const void *b)

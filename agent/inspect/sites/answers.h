@@ -8,6 +8,7 @@ struct site_errors {
 	const char *text;
 	/* The server that mostly fails now while another one works, as "10.0.0.12:80"; NULL if there is none. */
 	const char *failing;
+	bool is_lowered; /* That server gets fewer requests. */
 };
 struct site_errors site_find_errors(const struct site_input *in, const struct site *site);
 

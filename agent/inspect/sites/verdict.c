@@ -374,6 +374,6 @@ struct site_standing site_judge(const struct site_input *in, const struct site *
 	const struct fault f = worse_of(
 		worse_of(check_closure(in, site), check_site(in, site)), check_errors(in, errors));
 
-	return (struct site_standing){
-		in->pool->pool, site, f.verdict, f.text, f.fix, f.culprits, errors.text};
+	return (struct site_standing){in->pool->pool, site, f.verdict, f.text, f.fix, f.culprits,
+		errors.text, errors.is_lowered};
 }

@@ -63,6 +63,7 @@ struct site_standing {
 	/* These hosts cause the verdict. The set is NULL or empty if none is known. */
 	const struct culprits *culprits;
 	const char *errors; /* As in struct site_errors (answers.h), also if the site is ok. */
+	bool has_lowered_server;
 };
 
 /* Returns whether the pool's visitors arrive at a node that runs the pool. */
