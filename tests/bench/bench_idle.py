@@ -12,6 +12,9 @@ Each contender has a cluster of its own, and those of a row run at the same time
 
 VIPD_OLD names the vipd of the last release. Name one that is built like this tree: tests/lib/build_old does not
 optimise. vipd lists the sockets in its audits only in a kernel with IPVS; VIPD_KERNEL=uml gives the row `sockets` one.
+
+That guest's processor times mean little: it charges each tick of 10 ms to whoever runs at that moment. Every second
+heartbeat of the overlay can meet a tick, and a vipd then seems to take 3.7 % of a core for as long as that lasts.
 """
 import argparse
 import dataclasses
