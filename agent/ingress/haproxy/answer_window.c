@@ -28,7 +28,8 @@ static void follow_time(struct answer_window *r, uint32_t ms, bool is_due)
 		r->told_ms = ms;
 }
 
-/* A server that fails half of its requests is not to come and go. So once it has failed, a quarter is enough. */
+/* A server fails if over half of its answers are errors. Once it has failed, a quarter is enough. Otherwise one that
+ * fails every second request would make its site degraded and ok in turns. */
 static void judge(struct answer_window *r)
 {
 	bool is_repaired = r->n_good >= (r->n_failures > 1 ? JUDGED_BY : REPAIRED_BY);

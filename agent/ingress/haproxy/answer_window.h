@@ -19,11 +19,11 @@ struct answer_window {
 	/* This is the sum of the buckets. It stays while only good answers fill a bucket, so that the node does not send
 	 * a new report after each reading. */
 	struct answer_count sum;
-	/* These answers are too few yet to judge by. `fails` says whether over half of those before them were errors. */
+	/* These answers are too few yet to judge by. `fails` says whether too many of those before them were errors. */
 	struct answer_count latest;
 	bool fails;
-	unsigned int
-		n_failures; /* How often `fails` has begun, since at most a fifth of `sum` were errors. */
+	/* How often `fails` has become true. It is reset when at most a fifth of `sum` are errors. */
+	unsigned int n_failures;
 	uint64_t n_good; /* The answers since the last reading with an error. */
 	/* HAProxy's mean time to the headers of the server's last 1,024 answers, in ms. `told_ms` follows it only in
 	 * steps, for the same reason as `sum`. */
